@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simswarm.scenario.assumptions import ARP_CACHE, Assumption, merge_assumption_lines
+from simswarm.scenario.assumptions import ARP_CACHE, MEMORY_LEAK, Assumption, merge_assumption_lines
 from simswarm.swarm.base.words import plural
 
 MAX_SHORT_LENGTH = 88
@@ -68,7 +68,7 @@ def format_assumptions(assumptions: Sequence[Assumption], *, verbose: bool) -> l
 def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
     """Return a short phrase for each topic that the assumptions cover.
 
-    The shared ARP cache and the cluster size come first, so that they are never truncated.
+    Optimistic assumptions and the cluster size come first, so that they are never truncated.
     """
     optimistic, sizes, others = [], [], []
     owners: dict[tuple[str, str], set[str]] = {}
@@ -76,6 +76,8 @@ def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
         key, value = assumption.key, assumption.value
         if key == ARP_CACHE:
             optimistic.append("a shared ARP cache (optimistic)")
+        elif key == MEMORY_LEAK:
+            optimistic.append("the run ends before a memory leak causes a kill (optimistic)")
         elif key in _CLUSTER_SIZE:
             phrase = _CLUSTER_SIZE[key].format(value)
             sizes.append(re.sub(r"^(1 \w+)s\b", r"\1", phrase))  # "1 worker", not "1 workers"

@@ -99,7 +99,7 @@ def _find_problems(file: str, settings: dict[str, Any]) -> list[Problem]:
     if reading is not None and reading.scenario.hunt is not None:
         from simswarm.hunt.planfile import check as hunt_problems
 
-        return hunt_problems(path)
+        return hunt_problems(path, settings)
     return scenario_problems(path, settings)
 
 

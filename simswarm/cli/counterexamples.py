@@ -48,20 +48,34 @@ def format_header_comment(counterexample: Counterexample, name: str) -> str:
         f"{HEADER_START} {__version__} at seed {counterexample.seed}: {counterexample.invariant}.",
         f"Reproduce: simswarm run {name}   (exit code 1)",
     ]
-    if counterexample.necessary:
-        unnecessary = [
-            description
-            for description, needed in zip(
-                counterexample.faults, counterexample.necessary, strict=True
-            )
-            if not needed
-        ]
-        lines.append(
-            "Every fault and event is necessary for the failure."
-            if not unnecessary
-            else "Not necessary: " + "; ".join(unnecessary)
-        )
+    if counterexample.necessary and all(counterexample.necessary):
+        lines.append("Every fault and event is necessary for the failure.")
+    answers = list(zip(counterexample.faults, counterexample.necessary, strict=False))
+    for answer, title in ((False, "Not necessary"), (None, "Not tested, because of a reference")):
+        if events := [event for event, needed in answers if needed is answer]:
+            lines.append(f"{title}: {'; '.join(events)}")
+    lines += list_caveats(counterexample)
     return "".join(f"# {escape_for_single_line(line)}\n" for line in lines)
+
+
+def format_necessity(counterexample: Counterexample) -> list[str]:
+    """Return a line for each fault and event that says whether the failure depends on it."""
+    labels = {True: "necessary", False: "not necessary", None: "not tested"}
+    answers = zip(counterexample.faults, counterexample.necessary, strict=False)
+    return [f"  {labels[needed]:13}  {event}" for event, needed in answers]
+
+
+def list_caveats(counterexample: Counterexample) -> list[str]:
+    """Return sentences about a limit that has ended shrinking, and about a changed message."""
+    caveats = []
+    if counterexample.reached_limit is not None:
+        limit = "time limit (--shrink-for)"
+        if counterexample.reached_limit == "runs":
+            limit = f"limit of {plural(counterexample.runs, 'run')}"
+        caveats.append(f"Shrinking stopped at its {limit}, so the scenario may not be minimal.")
+    if counterexample.original_message is not None:
+        caveats.append(f"Before shrinking, the message was: {counterexample.original_message}")
+    return caveats
 
 
 def save_counterexample(counterexample: Counterexample, path: Path) -> Path | None:
@@ -103,8 +117,8 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     finished_run = rerun_counterexample(counterexample, path)
     page = None if path is None else save_page(finished_run, path)
     show.print_header(finished_run.scenario, finished_run.seed)
-    for description, needed in zip(counterexample.faults, counterexample.necessary, strict=False):
-        print_detail(f"  {'necessary    ' if needed else 'not necessary'}  {description}")
+    for line in format_necessity(counterexample):
+        print_detail(line)
     print_detail()
     show.print_run_story(finished_run.story_lines())
     if finished_run.scenario.hunt is not None:
@@ -118,13 +132,14 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
         for line in ("steps of the Raft members", *steps, ""):
             print_detail(line, wrap=False)
     show.print_verdicts(finished_run)
-    outcome = f"{sum(counterexample.necessary)} of them necessary"
-    if counterexample.is_unfinished:
-        outcome = "when shrinking reached its time limit (--shrink-for)"
+    outcome = f"{counterexample.necessary.count(True)} of them necessary"
+    if counterexample.reached_limit == "time":
+        outcome = "not tested for necessity"
     put(
         f"{counterexample.original_count} faults and events initially, "
         f"{len(counterexample.faults)} left after "
-        f"{plural(counterexample.runs, 'more run')}, {outcome}"
+        f"{plural(counterexample.runs, 'more run')}, {outcome}",
+        *list_caveats(counterexample),
     )
     if page is not None:
         put(f"page   {page}")
@@ -150,6 +165,7 @@ def encode_counterexample(counterexample: Counterexample, path: Path | None) -> 
         "faults": list(counterexample.faults),
         "necessary": list(counterexample.necessary),
         "runs_to_shrink": counterexample.runs,
-        "shrinking_unfinished": counterexample.is_unfinished,
+        "shrinking_unfinished": counterexample.reached_limit is not None,
+        "original_message": counterexample.original_message,
         "file": None if path is None else str(path),
     } | ({"text": counterexample.text} if path is None else {})

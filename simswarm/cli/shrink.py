@@ -40,7 +40,7 @@ def shrink(
 
     Removes faults and events until all remaining ones are necessary, and then simplifies nodes,
     services and settings. The result fails the same invariant or expectation. It is printed, and
-    saved as YAML.
+    saved as YAML. Shrinking stops after at most 400 runs, and says so if it hasn't finished.
 
     Example:
         simswarm shrink last --out minimal.yaml
@@ -48,6 +48,8 @@ def shrink(
     from simswarm.cli.counterexamples import (
         encode_counterexample,
         format_header_comment,
+        format_necessity,
+        list_caveats,
         save_counterexample,
         track_shrinking_progress,
     )
@@ -74,12 +76,14 @@ def shrink(
     saved = save_counterexample(counterexample, path)
     print_status(f"fails: {counterexample.invariant}", style="bold red")
     print_status(f"  {counterexample.message}")
-    for description, needed in zip(counterexample.faults, counterexample.necessary, strict=True):
-        print_status(f"  {'necessary    ' if needed else 'not necessary'}  {description}")
+    for line in format_necessity(counterexample):
+        print_status(line)
     print_status(
         f"{counterexample.original_count} faults and events initially, "
         f"{len(counterexample.faults)} left, {plural(counterexample.runs, 'run')}"
     )
+    for caveat in list_caveats(counterexample):
+        print_status(caveat)
     if state.format == "text":
         put(*text.splitlines())
     else:

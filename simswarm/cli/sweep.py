@@ -261,6 +261,8 @@ def _print_grid_cell_summary(summary: CellSummary) -> None:
     print_text(f"{summary.cell.label}: {share}")
     for name, sample in summary.samples.items():
         print_text(f"    {name:<20} {sample.summary}")
+    for note in summary.notes:
+        print_text(f"    note: {note}")
 
 
 def _encode_sweep(
@@ -274,5 +276,8 @@ def _encode_sweep(
         "folder": str(sweep_run.folder),
         "files": [str(path) for path in paths],
         "cells": build_summary_rows(summaries),
+        "notes": {
+            summary.cell.label: list(summary.notes) for summary in summaries if summary.notes
+        },
         "assumptions": sweep_run.list_assumptions(),
     }

@@ -333,7 +333,7 @@ def _check_columns(
 def _format_reasons(reasons: dict[RealColumn, str]) -> str:
     if len(set(reasons.values())) == 1:
         return next(iter(reasons.values()))
-    return "; ".join(f"{column}: {why}" for column, why in reasons.items())
+    return "\n".join(f"{column}: {why}" for column, why in reasons.items())
 
 
 def _perform_real_runs(
@@ -348,11 +348,13 @@ def _perform_real_runs(
     Raises:
         Unavailable: not a single run could be started.
     """
+    if not columns:
+        return  # Before the imports, because simulating doesn't need the `live` extra.
+
+    from simswarm.live.hosts.image import ImageBuildFailed
     from simswarm.report.story import format_span
     from simswarm.runner.runner import play
 
-    if not columns:
-        return
     with show_spinner("simulating it once"):
         lasts = round(play(collected.scenario, digest=False).result["simulated_seconds"] * 1e9)
     total = count * len(columns)
@@ -370,6 +372,8 @@ def _perform_real_runs(
             except ScenarioError:
                 raise
             except SimswarmError as error:
+                if isinstance(error, ImageBuildFailed) and not collected.runs:
+                    raise  # All runs use the same image, so each would repeat the slow build.
                 collected.failures[column] = error.message
                 print_status(
                     *split_message(f"  failed to start: {error.message}"), style="bold red"

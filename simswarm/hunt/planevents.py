@@ -462,14 +462,17 @@ class Timeline:
     def __init__(self, members: Sequence[str]) -> None:
         self._members = set(members)
         self.faults: list[Fault] = []
+        self.events: list[int] = []
+        """For each of `faults`, the index of the event that injects it."""
         self._open: dict[int, str | None] = {}
         """Index of each fault that has no end yet → the id of its event."""
 
-    def begin(self, event: Event, fault: Fault) -> None:
+    def begin(self, event: Event, index: int, fault: Fault) -> None:
         """Record a fault; unless `event` has a duration, it lasts until a later event ends it."""
         if event.undo_after is None:
             self._open[len(self.faults)] = event.id
         self.faults.append(fault)
+        self.events.append(index)
 
     def end(self, event: Event, at: int) -> None:
         """End the faults that a `restart`, `resume` or `heal` event refers to.

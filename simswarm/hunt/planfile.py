@@ -13,7 +13,8 @@
       fault_phase: 1500ms
 
 `cluster` and `events` mean the same as in every scenario. `x-hunt` holds the rest: the load, the
-recovery phase and the planted bug. Defaults are left out.
+recovery phase and the planted bug. Defaults are left out. The event of a fault that the plan
+doesn't require has `may_fail: true`.
 
 Invariants:
     I1. `read(write(finding))` gives the same run as `finding`.
@@ -27,7 +28,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cache
-from operator import attrgetter, itemgetter
+from operator import itemgetter
 from pathlib import Path as FilePath
 from typing import Annotated, Any
 
@@ -48,6 +49,7 @@ from simswarm.hunt.planevents import (
     get_field_unit_name,
     milliseconds,
 )
+from simswarm.hunt.raft.missed_faults import explain_late_fault
 from simswarm.hunt.raft.plan import Fault, Plan
 from simswarm.scenario.grammar.durations import parse_signed_duration
 from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe_value, invalid
@@ -96,7 +98,7 @@ def write(finding: Finding) -> str:
     data |= {"seed": plan.seed, "cluster": _build_cluster_section(plan)}
     hunt = {name: value for name in ("violated", "mutant") if (value := getattr(finding, name))}
     if plan.faults:
-        data["events"] = [fault_to_event(fault, plan.names) for fault in plan.faults]
+        data["events"] = [_build_event(fault, plan) for fault in plan.faults]
     return format_scenario_data(data | {HUNT: hunt | _build_hunt_section(plan)})
 
 
@@ -105,10 +107,15 @@ def format_fault(fault: Fault, plan: Plan) -> str:
     return format_flow_style(fault_to_event(fault, plan.names))
 
 
+def _build_event(fault: Fault, plan: Plan) -> dict[str, Any]:
+    event = fault_to_event(fault, plan.names)
+    return event if fault in plan.required else event | {"may_fail": True}
+
+
 def _build_hunt_section(plan: Plan) -> dict[str, Any]:
     """Return the plan's settings that are stored under `x-hunt`."""
     known = ("seed", "faults", *IN_CLUSTER, *(["network"] if plan.network in NETWORKS else []))
-    fields = format_non_default_fields(replace(plan, faults=()), full=("network",))
+    fields = format_non_default_fields(replace(plan, faults=(), required=()), full=("network",))
     return {name: value for name, value in fields.items() if name not in known}
 
 
@@ -154,12 +161,31 @@ def scenario_to_finding(scenario: Scenario) -> Finding:
 
 
 def check(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> list[Problem]:
-    """Validate a scenario file of the Raft-only fuzzer, and return all errors."""
+    """Validate a scenario file of the Raft-only fuzzer, and return all errors and warnings."""
     try:
-        read(source, settings)
+        scenario = load_scenario(source, settings)
+        plan = scenario_to_finding(scenario).plan
     except ScenarioErrors as errors:
         return list(errors.problems)
-    return []
+    late_events = {
+        index: reason
+        for fault, index in locate_faults(scenario)
+        if fault in plan.required and (reason := explain_late_fault(fault, plan))
+    }
+    hint = f"move the event, or raise {HUNT}.fault_phase"
+    return sort_problems(
+        [
+            scenario.document.problem("W203", reason, ("events", index), hint)
+            for index, reason in late_events.items()
+        ]
+    )
+
+
+def locate_faults(scenario: Scenario) -> list[tuple[Fault, int]]:
+    """Return the faults of a valid managers-only scenario, each with the index of its event."""
+    reader = _FindingReader(scenario)
+    reader.build_finding()
+    return reader.located_faults
 
 
 def _parse_milliseconds(value: object) -> int:
@@ -194,7 +220,7 @@ def _build_settings_model() -> type[FrozenModel]:
     """Build the pydantic model that validates the plan's fields under `x-hunt`."""
     fields: dict[str, Any] = {}
     for field in msgspec.structs.fields(Plan):
-        if field.name not in ("faults", "seed", *IN_CLUSTER):
+        if field.name not in ("faults", "required", "seed", *IN_CLUSTER):
             unit = _UNITS.get(get_field_unit_name(Plan, field.name))
             fields[field.name] = (unit or _TYPES.get(field.type, field.type), field.default)
     return create_model("Plan", __base__=FrozenModel, **fields)
@@ -208,6 +234,8 @@ class _FindingReader:
         self._document = scenario.document
         self._hunt = scenario.hunt or {}
         self.problems: list[Problem] = []
+        self.located_faults: list[tuple[Fault, int]] = []
+        """The faults in order of time, each with the index of its event."""
 
     def build_finding(self) -> Finding | None:
         """Convert the scenario to a `Finding`.
@@ -226,10 +254,16 @@ class _FindingReader:
         plan = self._read_settings(settings)
         if plan is None:
             return None
-        faults = self._read_events(plan)
+        self.located_faults = located = self._read_events(plan)
         if self.problems:
             return None
-        complete_plan = replace(plan, faults=tuple(sorted(faults, key=attrgetter("at"))))
+        complete_plan = replace(
+            plan,
+            faults=tuple(fault for fault, _ in located),
+            required=tuple(
+                fault for fault, index in located if not scenario.events[index].may_fail
+            ),
+        )
         return Finding(complete_plan, violated, mutant.upper(), scenario.name, scenario.title)
 
     def _report_error(
@@ -317,7 +351,7 @@ class _FindingReader:
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
-    def _read_events(self, plan: Plan) -> list[Fault]:
+    def _read_events(self, plan: Plan) -> list[tuple[Fault, int]]:
         timed: list[tuple[int, int, Event]] = []
         for index, event in enumerate(self._scenario.events):
             try:
@@ -333,10 +367,10 @@ class _FindingReader:
                     continue
                 for fault in event_to_faults(event, plan, at):
                     if self._validate_fault(plan, fault, path):
-                        timeline.begin(event, fault)
+                        timeline.begin(event, index, fault)
             except UnsupportedEvent as refusal:
                 self._report_unsupported_event(event, path, refusal)
-        return timeline.faults
+        return list(zip(timeline.faults, timeline.events, strict=True))
 
     def _report_unsupported_event(
         self, event: Event, path: Path, refusal: UnsupportedEvent

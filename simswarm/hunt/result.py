@@ -1,6 +1,6 @@
 """Converts the outcome of a Raft-only fuzzing run to the result format of ordinary scenario runs.
 
-    passed -> pass    violated -> fail    not recoverable, unknown -> undecided
+    passed -> pass    violated -> fail    not recoverable, unknown, unchecked -> undecided
 
 The key `hunt` of the result has the hunt's own verdict, the violated invariant, the planted bug and
 the counters.
@@ -20,10 +20,12 @@ from dataclasses import replace
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.planfile import Finding, scenario_to_finding, write
+from simswarm.hunt.planfile import Finding, locate_faults, scenario_to_finding, write
+from simswarm.hunt.raft.missed_faults import explain_late_fault
 from simswarm.hunt.raft.run import (
     NOT_RECOVERABLE,
     PASSED,
+    UNCHECKED,
     UNKNOWN,
     VIOLATED,
     Outcome,
@@ -31,6 +33,7 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.report.viewer import Recording
 from simswarm.runner.expectations.checker import Verdict
+from simswarm.runner.premises import UnmetPremise, format_event_name
 from simswarm.runner.results.result import (
     CARD,
     MODEL_VERSION,
@@ -39,6 +42,7 @@ from simswarm.runner.results.result import (
     serialize_leader_changes,
 )
 from simswarm.runner.results.run import Run
+from simswarm.runner.state.event_log import Cause
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
@@ -49,6 +53,7 @@ VERDICTS: dict[str, Verdict] = {
     VIOLATED: "fail",
     NOT_RECOVERABLE: "undecided",
     UNKNOWN: "undecided",
+    UNCHECKED: "undecided",
 }
 UNDECIDED_REASONS = {
     NOT_RECOVERABLE: "not recoverable: too few disks remain for a quorum; no violation was found",
@@ -66,6 +71,12 @@ class HuntRun(Run):
         self.outcome = outcome
         invariants = _build_invariants(outcome)
         result = _build_result(finding, outcome, invariants, wall_seconds)
+        result["unmet_premises"] = []
+        for index, missed in _find_missed_events(scenario, finding, outcome).items():
+            if scenario.events[index].may_fail:
+                result["warnings"].append(f"{missed.name} had no effect: {missed.message}")
+            else:
+                result["unmet_premises"].append(missed._asdict())
         super().__init__(
             scenario,
             finding.plan.seed,
@@ -88,7 +99,7 @@ class HuntRun(Run):
 
     @property
     def why_undecided(self) -> str:
-        """The reason why the verdict is undecided; empty if it is decided."""
+        """The reason why the verdict is undecided, apart from `unmet_premises`; may be empty."""
         return UNDECIDED_REASONS.get(self.outcome.verdict, "")
 
 
@@ -172,6 +183,21 @@ def _build_result(
         },
         "bundle": None,
     }
+
+
+def _find_missed_events(
+    scenario: Scenario, finding: Finding, outcome: Outcome
+) -> dict[int, UnmetPremise]:
+    """Return the events with a fault that had no effect, by their index."""
+    reasons = dict(outcome.missed_faults)
+    missed = {}
+    for fault, index in locate_faults(scenario):
+        if fault in reasons:
+            event = scenario.events[index]
+            cause: Cause = "trigger" if explain_late_fault(fault, finding.plan) else "target"
+            name = format_event_name(event, index)
+            missed[index] = UnmetPremise(name, cause, reasons[fault], index, event.line)
+    return missed
 
 
 def _build_warnings(finding: Finding, outcome: Outcome) -> list[str]:

@@ -17,12 +17,13 @@ import math
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 InputT = TypeVar("InputT")
 ResultT = TypeVar("ResultT")
 
 BUDGET = 400
+Limit: TypeAlias = Literal["runs", "time"]
 
 
 class Items(NamedTuple, Generic[InputT]):
@@ -67,6 +68,13 @@ class Shrinker(Generic[InputT, ResultT]):
     def is_exhausted(self) -> bool:
         """True if the maximum number of runs or the deadline has been reached."""
         return self.runs >= self.budget or self.is_past_deadline
+
+    @property
+    def reached_limit(self) -> Limit | None:
+        """The limit that has ended shrinking, if any; `best` may then not be minimal."""
+        if self.is_past_deadline:
+            return "time"
+        return "runs" if self.is_exhausted else None
 
     def shrink(self) -> InputT:
         """Repeat the passes until they make no progress or a limit is reached; return `best`."""

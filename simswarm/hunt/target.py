@@ -25,7 +25,7 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import OracleSet, Outcome, play
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.raft.states import PROBES
-from simswarm.hunt.shrinker import BUDGET
+from simswarm.hunt.shrinker import BUDGET, Limit
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import replace
 
@@ -47,12 +47,16 @@ class Counterexample:
     """The number of faults and events before shrinking."""
     faults: tuple[str, ...]
     """The remaining faults and events, formatted as in the file."""
-    necessary: tuple[bool, ...] = ()
-    """For each of `faults`, True if the failure depends on it; empty if the run wasn't shrunk."""
+    necessary: tuple[bool | None, ...] = ()
+    """For each of `faults`, whether the failure depends on it, or None if it can't be removed for a
+    test. Empty if the run wasn't shrunk, or if the time for shrinking ran out.
+    """
     runs: int = 0
     """The number of runs that shrinking took."""
-    is_unfinished: bool = False
-    """True if shrinking was cut short by its time limit."""
+    reached_limit: Limit | None = None
+    """The limit that cut shrinking short, if any."""
+    original_message: str | None = None
+    """The failure's message before shrinking, if it differs in more than numbers and node names."""
     finding: Finding | None = None
     """The plan, in a managers-only hunt."""
     found: Plan | None = None
@@ -189,7 +193,9 @@ def shrink_finding(
         necessary = shrinker.check_which_items_are_required()
         outcome = play(small, keep_trace=True)
     minimal = _build_counterexample(finding, small, outcome, seed)
-    return dataclasses.replace(minimal, necessary=necessary, runs=shrinker.runs)
+    return dataclasses.replace(
+        minimal, necessary=necessary, runs=shrinker.runs, reached_limit=shrinker.reached_limit
+    )
 
 
 def _copy_finding_with_plan(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:

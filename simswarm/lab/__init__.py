@@ -58,6 +58,11 @@ if TYPE_CHECKING:
     from simswarm.lab.students import VERSIONS as VERSIONS
     from simswarm.lab.students import adapt_raft as adapt_raft
 
+_LOADED_NAMES = (
+    *("Command", "Effect", "Input", "Message", "Node", "NotLeader", "PeerLost", "Registers"),
+    *("Request", "Response", "Save", "Saved", "Send", "Setup", "Start", "Stop", "Timeout"),
+    *("Timer", "View"),
+)
 _LAZY_MODULES = {
     "Plan": "simswarm.hunt.raft.plan",
     "Outcome": "simswarm.hunt.raft.run",
@@ -88,15 +93,21 @@ _OPTIONAL_PACKAGES = {
 """The optional package that each of these names needs."""
 
 
+def _list_importable_public_names() -> list[str]:
+    from simswarm.extras import is_installed
+
+    # `help` loads every name, so names whose extra is missing are left out
+    missing = [name for name, package in _OPTIONAL_PACKAGES.items() if not is_installed(package)]
+    return sorted({*_LOADED_NAMES, *_LAZY_MODULES}.difference(missing))
+
+
 def __getattr__(name: str) -> Any:
+    if name == "__all__":  # Without it, `help` omits the names that submodules define.
+        return _list_importable_public_names()
     if name in _LAZY_MODULES:
         return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    from simswarm.extras import is_installed
-
-    # `help` loads every name, so names whose extra is missing are left out
-    missing = [name for name, package in _OPTIONAL_PACKAGES.items() if not is_installed(package)]
-    return sorted({*globals(), *_LAZY_MODULES}.difference(missing))
+    return sorted({*globals(), "__all__", *_list_importable_public_names()})

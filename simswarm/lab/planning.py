@@ -244,10 +244,25 @@ def read_plan(source: str | Path) -> Plan:
 
     Raises:
         ScenarioErrors: The scenario is invalid. Each error has a line and column.
-        InvalidSpec: The scenario has a fault that only simswarm's own Raft supports.
+        InvalidSpec: The scenario has a fault that only simswarm's own Raft supports, such as one
+            that selects messages by their type.
     """
     plan = read(dedent(source) if isinstance(source, str) else source).plan
     for fault in plan.faults:
         if not isinstance(fault, FAULTS):
             raise InvalidSpec(f"lab: only simswarm's own Raft supports {format_fault(fault, plan)}")
+        if alternative := _suggest_untyped_fault(fault):
+            raise InvalidSpec(
+                f"lab: {format_fault(fault, plan)} would have no effect, because the lab can't "
+                f"recognize the types of your node's messages; use `{alternative}` instead"
+            )
     return plan
+
+
+def _suggest_untyped_fault(fault: Fault) -> str | None:
+    """Return a replacement for a fault's selection of message types, or None if it has none."""
+    if isinstance(fault, Link) and fault.drop:
+        return "loss: 50%"
+    if isinstance(fault, Replay) and fault.message != ANY:
+        return f"message: {ANY}"
+    return None

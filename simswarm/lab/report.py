@@ -12,7 +12,7 @@ from pathlib import Path
 
 from simswarm.hunt.raft.kv_state_machine import APPEND, OPS
 from simswarm.hunt.raft.plan import Plan
-from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, VIOLATED, Outcome
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNCHECKED, UNKNOWN, VIOLATED, Outcome
 from simswarm.lab.finding import Finding
 from simswarm.lab.planning import PlanOptions
 from simswarm.lab.run import (
@@ -20,7 +20,6 @@ from simswarm.lab.run import (
     LINEARIZABLE,
     ONCE,
     RULES_OF_VIEWS,
-    UNCHECKED,
     NodeUnderTest,
 )
 from simswarm.lab.tracebacks import classify_exception

@@ -6,9 +6,10 @@ A run has three phases:
 2. A connected majority (the core) is healed, and must serve clients again (`recovery.py`).
 3. The client history is checked.
 
-The verdicts are those of `hunt/raft/run.py`, plus `unchecked`. A run is unchecked if no completed
-read followed an acknowledged write, if the violation of an ignored invariant ended it, or if a
-program modified a shared variable. Only in the last case does the outcome have a message.
+The verdicts are those of `hunt/raft/run.py`. A run is `unchecked` if no completed read followed an
+acknowledged write, if the violation of an ignored invariant ended it, if a program modified a
+shared variable, or if a required fault had no effect. In the last two cases, the outcome has a
+message.
 
 Invariants:
     I1. For a deterministic node, equal plans give equal outcomes, including digests.
@@ -19,18 +20,28 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import warnings
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Literal, NamedTuple, get_args
 
 from simswarm.check.history import Operation
+from simswarm.hunt.planfile import format_fault
 from simswarm.hunt.raft.clients import check_linearizable
 from simswarm.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.raft.nemesis import Nemesis
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_leader_is_stable
-from simswarm.hunt.raft.run import LOSSY, NOT_RECOVERABLE, PASSED, UNKNOWN, Outcome, Trial
+from simswarm.hunt.raft.run import (
+    LOSSY,
+    NOT_RECOVERABLE,
+    PASSED,
+    UNCHECKED,
+    UNKNOWN,
+    Outcome,
+    Trial,
+)
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.adapter import NO_EXCEPTION, NodeBooter
 from simswarm.lab.assumptions import require_choice
@@ -42,9 +53,11 @@ from simswarm.lab.recovery import LIVENESS, LabRecovery
 from simswarm.lab.sharing import SharingChecker
 from simswarm.lab.view_checks import ENDLESS, LabInspector, ViewChecker
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
+from simswarm.runner.premises import MAY_FAIL_HINT
 from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 
@@ -52,7 +65,6 @@ Promises = Literal["all", "safety"]
 """The guarantees to check. With `safety`, a cluster may become unavailable after a fault, but must
 never return a wrong result.
 """
-UNCHECKED = "unchecked"
 MAX_DISTINGUISHABLE_CLIENTS = 9
 """Values end in `CLIENT.NUMBER `, so no value is a substring of another as long as client ids have
 one digit.
@@ -236,7 +248,8 @@ def run_plan(
             plan runs in a subprocess.
 
     Returns:
-        The outcome. A violation is reported there, and not raised.
+        The outcome. A violation is reported there, and not raised. If an event without `may_fail`
+        had no effect, the verdict is `unchecked` rather than `passed`, and a warning is issued.
 
     Raises:
         InvalidSpec: An argument is invalid, or the node returns an invalid effect or view.
@@ -244,10 +257,29 @@ def run_plan(
     """
     subject = build_node_under_test(node, promises, ignore)
     hash_seed = None if hash_seed is None else parse_seed(hash_seed, "hash_seed")
+    run = partial(_run_trial, subject, plan, keep_trace=keep_trace)
     if hash_seed is None or hash_seed == get_current_hash_seed():
-        return LabTrial(subject, plan).run_plan(keep_trace=keep_trace)
-    again = partial(run_plan, node, plan, keep_trace=keep_trace, promises=promises, ignore=ignore)
-    return run_in_subprocess(again, getattr(node, "__module__", ""), hash_seed)
+        outcome = run()
+    else:
+        outcome = run_in_subprocess(run, getattr(node, "__module__", ""), hash_seed)
+    if missed := _describe_missed_faults(plan, outcome):
+        # A test that only asserts `not outcome.violated` would otherwise pass silently.
+        warnings.warn(f"lab: {missed}", stacklevel=2)
+    return outcome
+
+
+def _run_trial(subject: NodeUnderTest, plan: Plan, *, keep_trace: bool) -> Outcome:
+    return LabTrial(subject, plan).run_plan(keep_trace=keep_trace)
+
+
+def _describe_missed_faults(plan: Plan, outcome: Outcome) -> str | None:
+    """Describe the required faults that had no effect; return None if there are none."""
+    lines = [
+        f"{format_fault(fault, plan)} had no effect: {reason}"
+        for fault, reason in outcome.missed_faults
+        if fault in plan.required
+    ]
+    return f"{'; '.join(lines)} ({MAY_FAIL_HINT})" if lines else None
 
 
 def _compute_step_limit(plan: Plan) -> int:
@@ -289,7 +321,7 @@ class LabTrial(Trial):
         world = self.world
         self.watch = ViewChecker(world, _compute_step_limit(plan), self._ignore)
         self.inspector = LabInspector(self.group)
-        self.nemesis = Nemesis(world, plan, self.inspector)
+        self.nemesis = Nemesis(world, replace(plan, transport=transport), self.inspector)
         self._sharing = SharingChecker()
         world.observers.extend((self.watch, self.nemesis))
         if UNSHARED not in self._ignore:
@@ -308,6 +340,8 @@ class LabTrial(Trial):
         outcome = super().run_plan(keep_trace=keep_trace)
         if outcome.invariant in self._ignore:  # the run couldn't go on
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, invariant="", message="")
+        if missed := _describe_missed_faults(self.plan, outcome):
+            outcome = dataclasses.replace(outcome, message=missed)
         if self.group is None:
             return outcome
         name = self.group.changed_variable

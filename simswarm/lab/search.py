@@ -22,7 +22,7 @@ from functools import cache
 from itertools import count
 
 from simswarm.hunt.raft.plan import Plan
-from simswarm.hunt.raft.run import PASSED, Outcome
+from simswarm.hunt.raft.run import PASSED, UNCHECKED, Outcome
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.shrinker import BUDGET
 from simswarm.lab.adapter import NO_EXCEPTION
@@ -39,7 +39,7 @@ from simswarm.lab.planning import (
 )
 from simswarm.lab.recorder import MAX_STEPS, record
 from simswarm.lab.report import Report
-from simswarm.lab.run import UNCHECKED, NodeUnderTest, Promises, build_node_under_test
+from simswarm.lab.run import NodeUnderTest, Promises, build_node_under_test
 from simswarm.lab.tracebacks import classify_exception
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.report.viewer.narrative import Transcript

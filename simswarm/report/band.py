@@ -2,7 +2,7 @@
 
 A quantile has no value if too many runs are censored. The band then extends to the upper edge, and
 the line has a gap. The numbers of censored runs (`> 55 s`) and of runs without a value are shown
-above their point.
+above the plot, where they hide no data.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from math import inf, nan
 from typing import TYPE_CHECKING
 
 from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
-from simswarm.report.sample import Sample, build_censoring_notes, compute_axis_maximum
+from simswarm.report.sample import Limit, Sample, build_censoring_notes, compute_axis_maximum
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
@@ -20,15 +20,19 @@ if TYPE_CHECKING:
 
 Curve = Mapping[str, Sample]
 """Maps each value of the swept parameter (as a string) to the measurements for that value."""
-COUNTS = ("sample", "value", "runs", "censored", "partial")
+COUNTS = ("sample", "value", "runs", "censored", "partial", "unmeasured")
 QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
 LEGEND_TITLE = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
+MIN_RUNS_FOR_INTERVAL = 6
+"""With fewer runs, even their whole range contains the median with a probability below 95 %."""
+NOTE_HEIGHT = 11
+"""The height of a line of notes above the plot, in points."""
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
 
 
 def plot_percentile_band(
-    title: str, parameter: str, unit: str, curves: Mapping[str, Curve], limits: Sequence[float] = ()
+    title: str, parameter: str, unit: str, curves: Mapping[str, Curve], limits: Sequence[Limit] = ()
 ) -> Drawing:
     """Plot a median line and a percentile band for each curve.
 
@@ -44,28 +48,49 @@ def plot_percentile_band(
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     rows: list[dict[str, Cell]] = []
+    note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
         _draw_curve(axes, name, number, points, top)
+        if any(sample.describe_unknown() for sample in points.values()):
+            _annotate_unknown_runs(axes, number, points, note_lines)
+            note_lines += 1
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
+    axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
     for limit in limits:
-        axes.axhline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
-    if 0 < LOG_RATIO * min(places.values()) <= max(places.values()):
-        axes.set_xscale("log")
-        axes.minorticks_off()
-    axes.set_xticks(list(places.values()), list(places))
-    axes.set(xlabel=parameter, ylabel=unit, ylim=(0, top), xmargin=0.08)
+        axes.axhline(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
+    _draw_x_axis(axes, parameter, places)
+    axes.set(ylabel=unit, ylim=(0, top))
     axes.grid(alpha=0.3)
+    notes = build_censoring_notes(samples)
+    if any(0 < sample.size < MIN_RUNS_FOR_INTERVAL for sample in samples):
+        notes.append(
+            f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
+        )
     legend = figure.legend(
-        title="\n".join([LEGEND_TITLE, *build_censoring_notes(samples)]),
+        title="\n".join([LEGEND_TITLE, *notes]),
         title_fontsize=9,
         alignment="left",
         frameon=False,
         fontsize=9,
         loc="outside lower left",
     )
-    figure.set_figheight(figure.get_figheight() + 0.19 * len(legend.get_texts()))
+    figure.set_figheight(
+        figure.get_figheight() + 0.19 * (len(legend.get_texts()) + len(notes) + note_lines)
+    )
     return Drawing(figure, (*COUNTS, *QUANTILES), rows)
+
+
+def _draw_x_axis(axes: Axes, parameter: str, places: Mapping[str, float]) -> None:
+    label = parameter
+    if 0 < LOG_RATIO * min(places.values()) <= max(places.values()):
+        axes.set_xscale("log")
+        axes.minorticks_off()
+        label += " (logarithmic scale)"
+    # Matplotlib would otherwise fit the axis to the values that have measurements.
+    axes.update_datalim([(position, 0) for position in places.values()])
+    axes.set_xticks(list(places.values()), list(places))
+    axes.set(xlabel=label, xmargin=0.08)
 
 
 def _draw_curve(
@@ -89,19 +114,28 @@ def _draw_curve(
         positions, compute_quantiles(0.5, nan), color=colour, linestyle=dash, marker="o", label=name
     )
     for position, sample in points.items():
-        if sample.size:
+        if sample.size >= MIN_RUNS_FOR_INTERVAL:
             low, high = sample.quantile_interval(0.5)
             axes.vlines(position, min(low, top), min(high, top), color=colour, linewidth=1.2)
+
+
+def _annotate_unknown_runs(
+    axes: Axes, number: int, points: Mapping[float, Sample], line: int
+) -> None:
+    """Write a curve's numbers of runs without an exact value on a line above the plot."""
+    colour, _ = get_line_style(number)
+    for position, sample in points.items():
         if note := ", ".join(sample.describe_unknown()):
             axes.annotate(
                 note,
-                (position, top),
-                (0, -11 * (number + 1)),
+                (position, 1),
+                (0, 2 + NOTE_HEIGHT * line),
+                xycoords=("data", "axes fraction"),
                 textcoords="offset points",
                 color=colour,
                 fontsize=8,
                 ha="center",
-                backgroundcolor="white",
+                va="bottom",
             )
 
 
@@ -114,9 +148,11 @@ def _compute_quantile(sample: Sample, share: float) -> float:
 
 
 def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
-    counts = (name, value, sample.size, len(sample.waited), sample.partial)
+    counts = (name, value, sample.size, len(sample.waited), sample.partial, sample.unmeasured)
     row: dict[str, Cell] = dict(zip(COUNTS, counts, strict=True))
     row |= sample.quantile_columns((10, 50, 90))
+    if sample.size < MIN_RUNS_FOR_INTERVAL:
+        return row | {"p50_low": None, "p50_high": None}
     low, high = sample.quantile_interval(0.5)
     return row | {"p50_low": low, "p50_high": None if high == inf else high}
 

@@ -21,6 +21,18 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 
 
+class Limit(Value, frozen=True):
+    """A limit that a figure marks with a line."""
+
+    value: float
+    unit: str
+
+    @property
+    def label(self) -> str:
+        """The legend label, such as `limit 25 s`."""
+        return f"limit {self.value:g} {self.unit}"
+
+
 class Sample(Value, frozen=True):
     """A sample of measured durations in seconds, one per simulation run.
 
@@ -31,7 +43,7 @@ class Sample(Value, frozen=True):
     reached: tuple[float, ...]
     waited: tuple[float, ...] = ()
     partial: int = 0
-    """The number of runs that ended too early to complete the measurement."""
+    """The number of runs that ended too early to give a value or a lower bound."""
     unmeasured: int = 0
     """The number of runs with nothing to measure, such as those whose fault never happened."""
 
@@ -89,12 +101,26 @@ class Sample(Value, frozen=True):
         return columns
 
     def describe_unknown(self) -> list[str]:
-        """Return legend labels for the censored, partial and unmeasured runs: `2 runs > 55 s`."""
-        counts = {"partial": self.partial, "not measured": self.unmeasured}
-        parts = [f"{count} {label}" for label, count in counts.items() if count]
+        """Return labels for the censored, partial and unmeasured runs: `2 runs > 55 s`."""
+        parts = self._describe_omitted()
         if self.waited:
             parts.insert(0, f"{plural(len(self.waited), 'run')} {format_bound(min(self.waited))}")
         return parts
+
+    def describe_runs(self) -> str:
+        """Count the runs for a legend: `6 runs, 2 of them > 55 s; omitted: 1 partial`."""
+        text = plural(self.size, "run")
+        if self.reached and self.waited:
+            text += f", {len(self.waited)} of them"
+        if self.waited:
+            text += f" {format_bound(min(self.waited))}"
+        if omitted := self._describe_omitted():
+            text += f"; omitted: {', '.join(omitted)}"
+        return text
+
+    def _describe_omitted(self) -> list[str]:
+        counts = {"partial": self.partial, "not measured": self.unmeasured}
+        return [f"{count} {label}" for label, count in counts.items() if count]
 
     def quantile_interval(self, share: float, confidence: float = 0.95) -> tuple[float, float]:
         """Return a confidence interval of a quantile, from order statistics; 0 < `share` < 1.
@@ -135,7 +161,7 @@ def build_censoring_notes(samples: Iterable[Sample]) -> list[str]:
     return ["> N s: still unknown when the run ended; set a later `until` to measure longer"]
 
 
-def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[float]) -> float:
+def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[Limit]) -> float:
     """Return the largest value that a figure's axis must include.
 
     Lower bounds far beyond all known values are left out, because they would squeeze the known
@@ -146,7 +172,7 @@ def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[float]) -> 
     if any(known):
         farthest = 2 * max(known)
         bounds = [bound for bound in bounds if bound <= farthest]
-    return max([*known, *bounds, *limits], default=0.0)
+    return max([*known, *bounds, *(limit.value for limit in limits)], default=0.0)
 
 
 def _find_confidence_rank(size: int, share: float, risk: float) -> int:
@@ -176,7 +202,7 @@ def compute_wilson_interval(
 
 
 def ecdf(
-    title: str, unit: str, samples: Mapping[str, Sample], limits: Sequence[float] = ()
+    title: str, unit: str, samples: Mapping[str, Sample], limits: Sequence[Limit] = ()
 ) -> Drawing:
     """Plot the empirical cumulative distribution function of each sample.
 
@@ -199,7 +225,7 @@ def ecdf(
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
         colour, dash = get_line_style(number)
-        label = f"{name} ({', '.join([plural(sample.size, 'run'), *sample.describe_unknown()])})"
+        label = f"{name} ({sample.describe_runs()})"
         # later curves are thinner, so that equal ones don't hide each other
         width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
         first = instants[0] if sample.reached else 0.0
@@ -215,7 +241,7 @@ def ecdf(
             for instant, share in zip(instants, shares, strict=True)
         ]
     for limit in limits:
-        axes.axvline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
+        axes.axvline(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
     axes.set_xlabel(unit)
     axes.set_ylabel("cumulative fraction of runs")
     axes.set_ylim(-0.02, 1.02)

@@ -56,6 +56,12 @@ class _ServiceState:
     completed: int = 0
     """Number of a job's complete tasks."""
     updating: bool = False
+    replicas: int | None = None
+    image: str = ""
+    scaled_from: int | None = None
+    """The replica count before the latest change of the spec, if the change has altered it."""
+    is_scaled_during_update: bool = False
+    """True if the latest change of the spec has scaled an updating service, and kept its image."""
     burst_at: Instant | None = None
     reported_wanted: int | None = 0
     """The desired task count that was last reported. None suppresses the next report."""
@@ -79,6 +85,13 @@ class _ServiceState:
         self.forget(id)
         self.tasks[id] = (state, desired)
         self._update_task_counts(state, desired, 1)
+
+    def set_spec(self, replicas: int | None, image: str) -> None:
+        """Record the replica count and the image of a new spec."""
+        self.scaled_from = None if replicas in (None, self.replicas) else self.replicas
+        is_only_scaled = self.scaled_from is not None and image == self.image
+        self.is_scaled_during_update = self.updating and is_only_scaled
+        self.replicas, self.image = replicas, image
 
     def forget(self, id: str) -> None:
         """Remove a task from the counts, if it is known."""
@@ -124,6 +137,10 @@ class ServiceNarrator:
         """Task → the latest record about a dependency that the task could not reach."""
         self._overloads: dict[str, TraceRecord] = {}
         """Task → the latest record about a health check that timed out in the task's queue."""
+        self._containers: dict[str, dict[str, None]] = {}
+        """Node name → the ids of the tasks whose containers run there, according to the engine."""
+        self._stopped: dict[str, tuple[Instant, str]] = {}
+        """Task → the time and node at which its container stopped, whatever the managers see."""
         self._up = False
         self.is_brief = False
         """True while tasks are expected to move; only an operator's scaling is reported then."""
@@ -213,6 +230,19 @@ class ServiceNarrator:
                 self._report_task_exit(service, record)
         self._changed[service.name] = record.t
 
+    def track_containers(self, record: TraceRecord) -> None:
+        """Track which containers really run. Records of other subjects are ignored."""
+        if record.kind == "process.crash" and record.get("containers") is None:
+            for task in self._containers.pop(record.node, {}):
+                self._stopped[task] = record.t, record.node
+        elif record.kind == "engine.container":
+            task, running = str(record.get("task")), self._containers.setdefault(record.node, {})
+            if record.get("action") == "start":
+                running[task] = None
+            elif record.get("action") == "die":
+                running.pop(task, None)
+                self._stopped.setdefault(task, (record.t, record.node))
+
     def on_health(self, record: TraceRecord) -> None:
         """Record a health check result, so that the container's later exit can be explained."""
         id = str(record.get("task"))
@@ -286,6 +316,7 @@ class ServiceNarrator:
         service = self._get_service_state(str(record.get("service", "")))
         action = record.get("action")
         service.spec_at, service.not_restarted = record.t, None
+        service.set_spec(record.get("replicas"), str(record.get("image")))
         if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
             service.is_job, service.completed, service.settled = True, 0, False
         if action == "create" and self._up:
@@ -310,17 +341,33 @@ class ServiceNarrator:
         state = str(record.get("to") or "")
         message = str(record.get("message") or "")
         why = " ".join(self._task_names.get(word, word) for word in message.split(" "))
+        # Every change of the spec clears the update status, and the updater then sets it again.
+        begins = "continues with the new spec" if service.is_scaled_during_update else "begins"
         sentence = {
-            "updating": f"update of {service.name} begins",
+            "updating": f"update of {service.name} {begins}",
             "paused": f"update of {service.name} is paused: {why}",
             "completed": f"update of {service.name} is complete",
             "rollback_started": f"update of {service.name} is rolled back: {why}",
             "rollback_paused": f"rollback of {service.name} is paused: {why}",
             "rollback_completed": f"rollback of {service.name} is complete",
         }.get(state)
-        service.updating = state in ("updating", "rollback_started")
+        was_updating, service.updating = service.updating, state in ("updating", "rollback_started")
         if sentence:
             self._add_line(record.t, sentence)
+        if was_updating or service.updating:
+            self._report_scaling(service, record.t)
+
+    def _report_scaling(self, service: _ServiceState, t: Instant) -> None:
+        """Report a new replica count from the spec, since task counts vary during an update."""
+        before, service.scaled_from = service.scaled_from, None
+        if (
+            before is None
+            or service.replicas is None
+            or service.replicas == service.reported_wanted
+        ):
+            return
+        service.reported_wanted = service.replicas
+        self._add_line(t, f"{service.name} {before} -> {_format_task_count(service.replicas)}")
 
     def _save_task_state_for_undo(
         self, service: _ServiceState, record: TraceRecord, task: str
@@ -342,13 +389,29 @@ class ServiceNarrator:
             self._end_task_change_burst(service)
             service.runs += 1
             if service.runs <= MAX_REPEATS:
-                sentence = (
-                    f"all {wanted} {service.name} tasks run"
-                    if wanted > 1
-                    else (f"the {service.name} task runs")
-                )
-                self._add_line(t, sentence)
+                self._add_line(t, self._describe_running_tasks(service, t))
         service.settled = complete
+
+    def _describe_running_tasks(self, service: _ServiceState, t: Instant) -> str:
+        """State that all tasks run at the time `t`, or that only the managers believe so."""
+        stops = [
+            self._stopped[task]
+            for task, states in service.tasks.items()
+            if states == ("running", "running") and task in self._stopped
+        ]
+        nodes = [node for stopped_at, node in stops if stopped_at <= t]
+        if service.wanted > 1:
+            tasks, verb = f"all {service.wanted} {service.name} tasks", "run"
+        else:
+            tasks, verb = f"the {service.name} task", "runs"
+        if not nodes:
+            return f"{tasks} {verb}"
+        containers = "the container" if len(nodes) == 1 else f"{len(nodes)} containers"
+        return (
+            f"Swarm believes that {tasks} {verb}, but {containers} on "
+            f"{_format_names(sorted(set(nodes)), 'nodes')} {'has' if len(nodes) == 1 else 'have'} "
+            "stopped"
+        )
 
     def _report_job_completion(self, service: _ServiceState, t: Instant) -> None:
         """Report that a job has completed, unless already reported."""

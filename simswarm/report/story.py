@@ -46,7 +46,7 @@ COMMANDS = filter_action_keys(lambda action: action.story == "response")
 """The scenario actions that are Docker commands, and take effect only when a manager responds."""
 REPORTED_BY_EFFECT = filter_action_keys(lambda action: action.story != "event")
 """The scenario actions that the story omits, because it reports their effects instead."""
-_LEADERLESS = "nothing can be scheduled, existing tasks keep running"
+_LEADERLESS = "nothing can be scheduled, surviving tasks keep running"
 MILLION = 1_000_000
 """A probability of 100 %, in parts per million."""
 BILLION = 1_000_000_000
@@ -178,6 +178,7 @@ class Story:
             self._indexes[record.get("index", 0)] = None
             if len(self._indexes) > RECENT_INDEXES:
                 del self._indexes[next(iter(self._indexes))]
+        self._services.track_containers(record)
         if handler is not None:
             self._services.report_due_changes(record.t)
             self._is_silent = bool(self._patches.nodes) and self._patches.is_redundant(record)

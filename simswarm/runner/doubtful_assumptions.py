@@ -1,17 +1,26 @@
 """Finds assumptions of a run that its own scenario contradicts.
 
-Each of them makes requests succeed that might fail, so expectations must not pass because of it.
+Expectations must not pass because of such an assumption. Most of them only make requests succeed
+that might fail, but a constraint that can't be simulated also invalidates a failure.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.results.assumptions import depends_on_stored_data
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.copied_constraints import rewrite_copied_constraint
 from simswarm.scenario.inference import InferenceResult, infer_applications
-from simswarm.scenario.loading.traefik import describe_misspelled_endpoint
+from simswarm.scenario.loading.traefik import describe_unknown_endpoint
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.applications import Resolve
+from simswarm.scenario.polling import Poller
+from simswarm.scenario.proxies import find_routing_label
+from simswarm.scenario.traefik.backends import PORT_LABEL_HINT
+from simswarm.swarm.base.values import replace
 
 
 def find_doubtful_assumptions(
@@ -28,8 +37,58 @@ def find_doubtful_assumptions(
         yield UnmetPremise("x-inference-limit", "assumption", hidden)
     for name in inferred.applications if scenario.traffic else ():
         poller = inferred.find_poller(name) if name in inferred.services.by_name else None
-        if poller and (typo := describe_misspelled_endpoint(poller, inferred.services, scenario)):
-            yield UnmetPremise(f"service '{name}'", "assumption", typo)
+        if poller is None:
+            continue
+        doubt = describe_unknown_endpoint(poller, inferred.services, scenario)
+        if doubt := doubt or _describe_missing_port(poller, inferred, reached):
+            yield UnmetPremise(f"service '{name}'", "assumption", doubt)
+
+
+def _describe_missing_port(
+    poller: Poller, inferred: InferenceResult, reached: Collection[str]
+) -> str | None:
+    """Describe backends that Traefik would ignore if its invisible settings are the usual ones."""
+    if poller.written != Resolve() or poller.service.name not in reached:
+        return None
+    backends = [
+        service
+        for service in inferred.services
+        if service.name in reached and find_routing_label(poller.service, service)
+    ]
+    names = poller.configure(poller.service.spec).list_backends_without_port(backends)
+    if not names:
+        return None
+    return (
+        f"Traefik's Swarm provider ignores {', '.join(names)}, with no port label; "
+        f"{PORT_LABEL_HINT}. If another provider has the route, set "
+        f"applications.{poller.service.name}.resolve to always"
+    )
+
+
+def find_foreign_constraints(scenario: Scenario, view: ClusterView) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each constraint on the ID or IP address of a real node."""
+    for service, text in view.committed.foreign_constraints:
+        if (copy := scenario.copy_of) is not None:
+            hostnames = {name: name for name in copy.nodes}
+            if rewrite_copied_constraint(text, copy.nodes, hostnames) == text:
+                continue  # It names no node of the real swarm either.
+        message = (
+            f"the constraint '{text}' can't be simulated, because the simulated nodes don't have "
+            "your nodes' IDs and IP addresses; use node.hostname or a label"
+        )
+        yield UnmetPremise(f"service '{service}'", "assumption", message)
+
+
+def overrule_failures(
+    results: Sequence[ExpectationResult], premise: UnmetPremise
+) -> list[ExpectationResult]:
+    """Return the results with each failure undecided, because `premise` may have caused it."""
+    return [
+        replace(result, verdict="undecided", message=f"{result.message}; but {premise}")
+        if result.verdict == "fail"
+        else result
+        for result in results
+    ]
 
 
 def describe_hidden_inference(

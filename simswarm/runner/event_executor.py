@@ -30,6 +30,7 @@ from simswarm.runner.sim_settings import convert_link_fault
 from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import EventLog, Firing
 from simswarm.runner.state.image_steps import ImageSteps
+from simswarm.runner.state.instant_faults import InstantFaults
 from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import (
@@ -97,6 +98,7 @@ class EventExecutor:
         self._firing = Firing()
         """The result of the current event so far."""
         self.log = EventLog()
+        self._instant_faults = InstantFaults()
         self._firings: dict[int, int] = {}
         """The number of firings of each event."""
         self._faults: dict[int, Event] = {}
@@ -125,6 +127,7 @@ class EventExecutor:
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
         done = self._dispatch_action(event, event.action)
+        self._instant_faults.check_after(event, self._world.t)
         # A crash has an effect even if the node is restarted at once.
         if event.undo_after == 0 and event.crash is None and not self._firing.missed:
             self._firing.missed = f"'for: 0s' reverts the {event.verb} event as soon as it fires"
@@ -150,6 +153,8 @@ class EventExecutor:
                 return self._call_control_api(event, action)
             case actions.Request():
                 return self._send_single_request(event, action)
+            case actions.BindPorts():
+                return self._bind_ports(event, action)
             case actions.Crash() | actions.Restart() | actions.Pause() | actions.Resume():
                 return self._inject_process_fault(event, action)
             case actions.Slow() | actions.DiskFault() | actions.ClockFault():
@@ -185,6 +190,7 @@ class EventExecutor:
             done.waiting.stop_waiting()
         if done.end is not None:
             done.end()
+        self._instant_faults.check_after(event, self._world.t)
         self._world.observe_routes()
 
     def record_nemesis_state(self, *, active: bool) -> None:
@@ -263,6 +269,10 @@ class EventExecutor:
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
+
+    def _watch_fault(self, is_active: Callable[[], bool]) -> None:
+        """Count the current fault as effective only if it outlasts the current instant."""
+        self._instant_faults.watch(self._firing, is_active)
 
     def _add_warning(self, event: Event, text: str) -> None:
         where = f"line {event.line}" if event.line else f"event '{event.id}'"
@@ -392,6 +402,16 @@ class EventExecutor:
         self.requests.send(self._number, action, entropy)
         return UndoAction()
 
+    def _bind_ports(self, event: Event, action: actions.BindPorts) -> UndoAction:
+        node, ports = action.node, ", ".join(action.bound) or "no ports"
+        text = f"containers outside the swarm publish {ports} on {node}"
+        if node not in self._world.hosts or node in self._view.truth.down:
+            self._record_firing(event, (), text, [f"{node} is not running"], idle=True)
+            return UndoAction()
+        self._record_firing(event, (node,), text)
+        self._world.set_bound_ports(node, frozenset(action.bound))
+        return UndoAction()
+
     # ── processes ────────────────────────────────────────────────────────────────────────────
 
     def _inject_process_fault(self, event: Event, action: Any) -> UndoAction:
@@ -430,6 +450,10 @@ class EventExecutor:
         self._check_process_fault(action, nodes, affected)
         for name in affected:
             execute(name)
+        if isinstance(action, actions.Pause):
+            self._watch_fault(lambda: any(name in truth.paused for name in nodes))
+        elif isinstance(action, actions.Crash) and not affected:
+            self._watch_fault(lambda: any(name in world.switched_off for name in switches))
         return UndoAction(
             affected, partial(self._end_process_fault, event, affected, switches), self._firing
         )
@@ -553,6 +577,8 @@ class EventExecutor:
             idle = not managers and action.model_fields_set == {"target", "corrupt"}
         self._record_firing(event, nodes, "", remarks, idle=idle)
         fault = self.machine_faults.begin(nodes, action)
+        if isinstance(action, actions.Slow):
+            self._watch_fault(partial(self.machine_faults.is_slowed_by, nodes, action))
         for name in managers:
             if share is not None and not self._world.damage_disk(name, share, LOG_DIRECTORIES):
                 self._firing.missed = f"the Raft log of {name} is too short to be corrupted"
@@ -609,7 +635,7 @@ class EventExecutor:
         faults = [world.set_link(*ends, LinkFault(loss=MILLION), only=only) for ends in links]
         if len(sides) > 1 or not links:
             faults.append(world.partition(sides, only))
-        return self._register_link_faults(event, faults)
+        return self._register_link_faults(event, faults, [sides, *links])
 
     def _find_cut_links(self, groups: Sequence[Sequence[Target]]) -> list[Links]:
         """Return the physical links that a partition cuts."""
@@ -641,9 +667,8 @@ class EventExecutor:
         text = f"link {' '.join(sources)} to {' '.join(targets)}"
         self._record_firing(event, sources, text, remarks, idle=not links)
         inject = partial(self._world.set_link, oneway=action.oneway, only=action.only or LINK_KINDS)
-        return self._register_link_faults(
-            event, [inject(*ends, convert_link_fault(action)) for ends in links]
-        )
+        faults = [inject(*ends, convert_link_fault(action)) for ends in links]
+        return self._register_link_faults(event, faults, links)
 
     def _resolve_partition_groups(
         self, groups: Sequence[Sequence[Target]]
@@ -681,7 +706,11 @@ class EventExecutor:
                 self._world.heal_nodes(nodes)
         return UndoAction()
 
-    def _register_link_faults(self, event: Event, faults: Sequence[int]) -> UndoAction:
+    def _register_link_faults(
+        self, event: Event, faults: Sequence[int], links: Sequence[Sequence[Sequence[str]]]
+    ) -> UndoAction:
+        names = list(dict.fromkeys(name for ends in links for end in ends for name in end))
+        self._watch_fault(lambda: any(self._world.is_fault_active(id, names) for id in faults))
         self._faults.update(dict.fromkeys(faults, event))
         return UndoAction(end=partial(self._heal_faults, faults))
 
@@ -761,11 +790,13 @@ class EventExecutor:
         else:
             self._record_firing(event, (), self._images.push(action))
             self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
+            self._firing.unobserved = self._images.watch_pulls(action)
         return UndoAction()
 
     def _inject_registry_fault(self, event: Event, action: actions.RegistryFault) -> UndoAction:
         is_idle = not action.down and not self._images.is_registry_down
         end = self._images.set_registry(action)
+        self._watch_fault(lambda: self._images.is_registry_down)
         remarks = ["the registry is already up"] if is_idle else []
         self._record_firing(
             event, (), f"the registry is {'down' if action.down else 'up'}", remarks

@@ -70,6 +70,22 @@ class ImageEventHandler:
             described.append(f"{shorten_image_name(name)} (digest {shorten_id(image.digest)})")
         return f"push {', '.join(described)}"
 
+    def watch_pulls(self, action: actions.Push) -> Callable[[], str]:
+        """Return a function that describes an image of the latest push that no node has pulled."""
+        registry = self._world.registry
+        digests = {name: registry.resolve_image(name).digest for name in action.images}
+
+        def describe_unpulled_image() -> str:
+            for name, digest in digests.items():
+                if digest not in registry.pulled:
+                    return (
+                        f"no node pulled the pushed image '{name}': "
+                        "a service keeps its digest until an update names the image again"
+                    )
+            return ""
+
+        return describe_unpulled_image
+
     def set_registry(self, action: actions.RegistryFault) -> Callable[[], None]:
         """Start a registry outage or end all outages; return a function that ends this outage."""
         self._require_digests("registry")

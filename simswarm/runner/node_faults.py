@@ -57,6 +57,11 @@ class MachineFaults:
         self._apply_fault(nodes, fault, -1)
         return nodes
 
+    def is_slowed_by(self, nodes: Sequence[str], fault: actions.Slow) -> bool:
+        """Return True if a slowdown still applies to any of the nodes, rather than a newer one."""
+        times = (self._get_newest_fault_setting(name, "service_time", 0) for name in nodes)
+        return bool(fault.service_time) and fault.service_time in times
+
     def has_healthy_disk(self, name: str) -> bool:
         """Return True if this node's disk has no active fault."""
         return not self._get_disk_faults(name)

@@ -67,7 +67,7 @@ class TaskDiscovery(NamedTuple):
                     backends.append((Name(service.name, tuple(self.networks)),))
                 case Discovered(network, uses_virtual_ip):
                     backends += [
-                        self._select_candidates(addresses, network or self.polling.network)
+                        self._select_candidates(addresses, network)
                         for addresses in _list_addresses(service, is_virtual=uses_virtual_ip)
                     ]
         return [candidates for candidates in backends if candidates]
@@ -89,11 +89,11 @@ class TaskDiscovery(NamedTuple):
             return RoutedByName()  # Traefik's own calls, such as for authentication, use DNS.
         return self.polling.classify(spec)
 
-    def _select_candidates(self, addresses: Sequence[Address], wanted: str | None) -> Candidates:
-        if wanted is None:
+    def _select_candidates(self, addresses: Sequence[Address], label: str) -> Candidates:
+        if not label and self.polling.network is None:
             return tuple(address for address in addresses if address.network in self.networks)[:1]
         by_name = {self.get_network_name(address.network): address for address in addresses}
-        named = self.services.match_network(wanted, by_name)
+        named = self.polling.select_network(label, by_name, self.services)
         return tuple(addresses) if named is None else (by_name[named],)
 
 

@@ -21,7 +21,7 @@ from simswarm.runner.state.event_log import Cause, ErrorResponse, FailedEvent
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.grammar.variables import LAST_COMMAND
-from simswarm.scenario.model import Scenario
+from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.trace import TraceRecord
 
 MAY_FAIL_HINT = "if that is intended, add 'may_fail: true' to the event"
@@ -68,8 +68,13 @@ def find_unintended_failures(
             or any(_has_checked_failure_response(checker, failure, trace) for checker in passed)
         )
         if not event.may_fail and not is_allowed:
-            name = f"event '{event.id}'" if event.id else f"event {number + 1} ({event.verb})"
+            name = format_event_name(event, number)
             yield UnmetPremise(name, failure.cause, failure.reason, number, event.line)
+
+
+def format_event_name(event: Event, index: int) -> str:
+    """Return the name of an event for messages, such as `event 'upgrade'` or `event 2 (crash)`."""
+    return f"event '{event.id}'" if event.id else f"event {index + 1} ({event.verb})"
 
 
 def _has_checked_failure_response(

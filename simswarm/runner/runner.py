@@ -43,6 +43,8 @@ from simswarm.runner.client import ClientRequest
 from simswarm.runner.doubtful_assumptions import (
     describe_hidden_inference,
     find_doubtful_assumptions,
+    find_foreign_constraints,
+    overrule_failures,
 )
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
@@ -54,7 +56,7 @@ from simswarm.runner.results.assumptions import (
     compute_usage,
     select_relevant_assumptions,
 )
-from simswarm.runner.results.leaks import format_leak_notes
+from simswarm.runner.results.leaks import find_leak_assumptions, format_leak_notes
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
@@ -568,6 +570,8 @@ class ScenarioRunner:
             self.expectations = [self._build_failed_result("begin", self.begin_failure), *abandoned]
         else:
             self.expectations = self.simulation.expectations.finish(self.end)
+        if foreign := next(find_foreign_constraints(self.scenario, self.simulation.view), None):
+            self.expectations = overrule_failures(self.expectations, foreign)
         refused = "; ".join(self.describe_refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
             self.expectations.append(self._build_failed_result("deployed", refused))
@@ -613,6 +617,7 @@ class ScenarioRunner:
         if self._has_checks:
             reached = self.get_usage().reached
             unmet += find_doubtful_assumptions(self.scenario, simulation.inferred, reached)
+            unmet += find_foreign_constraints(self.scenario, simulation.view)
         return unmet
 
     @property
@@ -626,7 +631,10 @@ class ScenarioRunner:
 
     def assumptions(self) -> list[Assumption]:
         """Return the assumptions that the run has used so far."""
-        return collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage())
+        return [
+            *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
+            *find_leak_assumptions(self.world),
+        ]
 
     def _build_failed_result(self, kind: str, message: str) -> ExpectationResult:
         """Return a failed result for an implicit expectation, such as a successful deploy."""

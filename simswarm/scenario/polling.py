@@ -5,7 +5,7 @@ The polls are simulated in `runner/polling.py`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Literal, NamedTuple
 
 from simswarm.scenario import proxies
@@ -18,7 +18,7 @@ from simswarm.scenario.traefik.backends import (
     Ignored,
     RoutedByName,
     classify_backend,
-    has_port_label,
+    lacks_port_label,
 )
 from simswarm.scenario.traefik.settings import Provider, read_provider
 from simswarm.swarm.base.time import Duration, format_duration
@@ -43,6 +43,26 @@ class Polling(NamedTuple):
     """Traefik's settings, or None for any other program."""
     reaches_docker: bool = True
     """False if Traefik has neither a socket nor an endpoint, and no `resolve` implies one."""
+    is_network_written: bool = False
+    """True if `network` comes from the scenario's `resolve`, not from Traefik's settings."""
+
+    def lacks_prefix(self, label: str, services: Services) -> bool:
+        """Return True if Traefik is given a network's name without the prefix of its stack.
+
+        Traefik finds no such network in a real deployment. `label` is the network that the
+        backend's labels name, if any.
+        """
+        wanted = label or (None if self.is_network_written else self.network)
+        return wanted in services.stack_networks
+
+    def select_network(
+        self, label: str, networks: Collection[str], services: Services
+    ) -> str | None:
+        """Return the one of `networks` that the label or else the settings name, if any."""
+        wanted = label or self.network
+        if wanted is None or self.lacks_prefix(label, services):
+            return None
+        return services.match_network(wanted, networks)
 
     def list_networks(self, backend: KnownService, services: Services) -> list[str] | None:
         """Return the networks among which the proxy chooses for a service's initial spec.
@@ -52,10 +72,20 @@ class Polling(NamedTuple):
         match self.classify(backend.spec):
             case Ignored():
                 return None
-            case Discovered(label) if wanted := label or self.network:
-                named = services.match_network(wanted, list_task_networks(backend))
+            case Discovered(label) if label or self.network:
+                named = self.select_network(label, list_task_networks(backend), services)
                 return list_task_networks(backend) if named is None else [named]
         return []
+
+    def list_backends_without_port(self, backends: Iterable[KnownService]) -> list[str]:
+        """Return the services that get a route only because Traefik's settings aren't visible."""
+        names = (
+            backend.name
+            for backend in backends
+            for spec in backend.versions
+            if lacks_port_label(spec) and isinstance(self.classify(spec), Discovered)
+        )
+        return [] if self.provider is None else list(dict.fromkeys(names))
 
     def classify(self, spec: ServiceSpec) -> Backend:
         """Return how the proxy treats a service."""
@@ -91,6 +121,7 @@ class Poller(NamedTuple):
             socket_proxy=socket_proxy,
             provider=provider,
             reaches_docker=not provider.lacks_socket or written != Resolve(),
+            is_network_written=written.network is not None,
         )
 
     def describe_missing_socket(self) -> str:
@@ -142,15 +173,8 @@ def describe_inferred_polling(
             reasons.append("it is taken to reach a manager, although it mounts no Docker socket")
         elif provider.swarm == "enabled":
             reasons.append("its endpoint is taken to be a manager")
-    if provider is not None and provider.swarm == "enabled":
-        portless = {
-            backend.name: None
-            for backend in backends
-            if isinstance(polling.classify(backend.spec), Discovered)
-            and not has_port_label(backend.spec)
-        }
-        if portless:
-            reasons.append(f"a port label is implied for {', '.join(portless)}")
+    if portless := polling.list_backends_without_port(backends):
+        reasons.append(f"it is taken to route to {', '.join(portless)} without a port label")
     if not reasons:
         return None
     key = f"applications.{poller.service.name}.resolve"

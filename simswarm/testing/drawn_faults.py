@@ -19,6 +19,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain
 
 from hypothesis import assume
@@ -38,8 +39,10 @@ from simswarm.runner.faults.forms import (
 from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, Scenario
+from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, parse_duration
+from simswarm.swarm.base.words import plural
 
 SLOT: Duration = 500 * MILLISECOND
 """The granularity of the start times of faults."""
@@ -49,6 +52,8 @@ SPANS: tuple[Duration, ...] = (2 * SECOND, 5 * SECOND, 12 * SECOND, 30 * SECOND)
 END: Instant = SLOTS * SLOT + max(SPANS)
 MAX_REDRAWS = 10
 """The number of unusable draws (no target, or over budget) after which an example is rejected."""
+TRIAL_DRAWS = 200
+"""The number of unusable draws after which the kinds count as impossible in a cluster."""
 _PERMANENT = (lost_disk, damaged_disk)
 
 
@@ -108,7 +113,8 @@ class Faults:
             max_events: The maximum number of faults; some consist of several events.
 
         Raises:
-            InvalidSpec: A node name, a fault kind or an event count is invalid.
+            InvalidSpec: A node name, a fault kind or an event count is invalid, or none of the
+                kinds is possible on these nodes.
         """
         if not nodes or not all(re.fullmatch(r"[mw][1-9][0-9]*", name) for name in nodes):
             raise InvalidSpec(f"expected node names such as ['m1', 'w2'], found {nodes!r}")
@@ -122,6 +128,8 @@ class Faults:
         ]
         chosen = validate_kinds(kinds) or list_default_kinds(operate=False, disk_loss=False)
         check_event_counts(min_events, max_events, chosen)
+        if min_events:
+            check_faults_are_possible([scenario], chosen, spared)
         return draw_fault_events(scenario, chosen, max_events, spared, minimum=min_events)
 
 
@@ -165,6 +173,30 @@ def check_event_counts(min_events: int, max_events: int, kinds: Sequence[Kind]) 
         raise InvalidSpec(f"faults: expected at least one kind, found none; {hint}")
 
 
+def check_faults_are_possible(
+    scenarios: Sequence[Scenario], kinds: Sequence[Kind], spared: Collection[str] = ()
+) -> None:
+    """Check that a fault of one of the kinds can be drawn for at least one of the scenarios.
+
+    Raises:
+        InvalidSpec: Hypothesis would have to reject every example.
+    """
+    rng, counted = RandomStream(Entropy(0, "/trial")), _list_counted_kinds(kinds)
+    for scenario in scenarios:
+        scope, budget = _build_scope(scenario, spared), Budget(scenario, keep_quorum=False)
+        for _ in range(TRIAL_DRAWS):
+            if _admit(_draw_required_fault(rng, scope, counted), scenario, budget):
+                return
+    largest = max((scenario.cluster for scenario in scenarios), key=lambda size: len(size.machines))
+    workers = [name for name in largest.worker_names if name not in spared]
+    raise InvalidSpec(
+        f"faults: no {' or '.join(kind.name for kind in counted)} fault is possible with "
+        f"{plural(largest.managers, 'manager')} and {plural(len(workers), 'worker')}; "
+        "network faults need two nodes, and only workers or a minority of the managers may lose "
+        "their disks; add nodes or other kinds of faults"
+    )
+
+
 @st.composite
 def draw_fault_events(
     draw: st.DrawFn,
@@ -178,15 +210,8 @@ def draw_fault_events(
     """Draw `minimum` to `maximum` faults for a scenario's nodes and services, in order of time."""
     # each example leaves some kinds out, because one fault often hides another
     enabled_kinds = [kind for kind in kinds if draw(st.booleans())]
-    managers = [name for name in scenario.cluster.manager_names if name not in spared]
-    scope = Scope(scenario, len(managers), leader=True, spared=spared)
-    budget = Budget(scenario, keep_quorum=False)
-    counted = [kind for kind in kinds if kind != faults.operate] or kinds
-
-    def admit(events: Sequence[EventData]) -> bool:
-        has_effect = any(_can_take_effect(event, scenario) for event in events)
-        return has_effect and budget.spend(map(Event.model_validate, events))
-
+    scope, counted = _build_scope(scenario, spared), _list_counted_kinds(kinds)
+    admit = partial(_admit, scenario=scenario, budget=Budget(scenario, keep_quorum=False))
     drawn_faults: list[list[EventData]] = []
     missing = minimum
     optional = st.lists(_draw_optional_fault(scope, kinds, enabled_kinds), max_size=maximum)
@@ -206,6 +231,22 @@ def draw_fault_events(
         else:
             redraws += 1
     return sorted(chain.from_iterable(drawn_faults), key=lambda event: parse_duration(event["at"]))
+
+
+def _build_scope(scenario: Scenario, spared: Collection[str]) -> Scope:
+    managers = [name for name in scenario.cluster.manager_names if name not in spared]
+    return Scope(scenario, len(managers), leader=True, spared=spared)
+
+
+def _list_counted_kinds(kinds: Sequence[Kind]) -> Sequence[Kind]:
+    """Return the kinds that count towards the minimum number of faults."""
+    return [kind for kind in kinds if kind != faults.operate] or kinds
+
+
+def _admit(events: Sequence[EventData], scenario: Scenario, budget: Budget) -> bool:
+    """Charge a fault's events to the budget; return False if they are useless or exceed it."""
+    has_effect = any(_can_take_effect(event, scenario) for event in events)
+    return has_effect and budget.spend(map(Event.model_validate, events))
 
 
 def _can_take_effect(event: EventData, scenario: Scenario) -> bool:

@@ -109,8 +109,17 @@ class SwarmMachine(RuleBasedStateMachine):
 
         Args:
             seed: The random seed of the simulation.
+
+        Raises:
+            InvalidSpec: `settings_of_cluster` repeats a class attribute, such as `managers`.
         """
         own = {"stack": self.stack, "env": self.env, "images": self.images}
+        for name in self.settings_of_cluster:
+            if name in ("managers", "workers") or own.get(name) is not None:
+                raise InvalidSpec(
+                    f"settings_of_cluster: '{name}' conflicts with the class attribute {name}; "
+                    "set only the attribute"
+                )
         with attribute_errors_to_call(f"class {type(self).__name__}"):
             settings = own | self.settings_of_cluster
             self.swarm = RecordedCluster(self.managers, self.workers, seed, **settings)

@@ -15,7 +15,7 @@ time limit for convergence. Stateful testing is implemented in `machine.py`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -31,7 +31,7 @@ from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.specs import Global
@@ -42,6 +42,7 @@ from simswarm.testing.drawn_faults import (
     HypothesisRandomSource,
     Kind,
     check_event_counts,
+    check_faults_are_possible,
     draw_fault_events,
     list_default_kinds,
     validate_kinds,
@@ -57,6 +58,7 @@ from simswarm.testing.workload import (
 )
 
 MAX_OPERATIONS = 4
+MAX_SERVICES = 2
 ZONES = ("a", "b", "c")
 
 
@@ -111,7 +113,7 @@ def scenarios(
     faults: Sequence[Kind] | None = None,
     min_events: int = 1,
     max_events: int = 8,
-    max_services: int = 2,
+    max_services: int | None = None,
     operations: bool = True,
     settle: str | None = "bound",
     cluster: Mapping[str, Any] | None = None,
@@ -129,18 +131,18 @@ def scenarios(
         min_events: The minimum number of faults; 0 allows scenarios without any. An operator's
             commands count only if `faults.operate` is the only kind.
         max_events: The maximum number of faults; some consist of several events.
-        max_services: The maximum number of generated services.
+        max_services: The maximum number of generated services; 2 by default. Not with `stack`.
         operations: True to scale and update services and to drain nodes during the faults.
         settle: The time in which the swarm must converge after all faults are undone, such as
             `"2m"`. `"bound"` derives it from the scenario's settings; None disables the check.
-        cluster: Further settings for the scenario's `cluster`.
+        cluster: Further settings for the scenario's `cluster`, except `managers` and `workers`.
         stack: A stack file's path, or its content as a mapping, to replace the generated services.
         env: The variables of the stack file.
         images: The simulated behavior of images, as under `images` in a scenario.
 
     Raises:
         ScenarioError: The stack or a setting is invalid.
-        InvalidSpec: `faults` isn't a list of kinds, or `min_events` or `max_events` is invalid.
+        InvalidSpec: An argument is invalid or conflicts with another, or no fault is possible.
 
     Example:
         >>> from hypothesis import given, settings
@@ -151,7 +153,10 @@ def scenarios(
         ...     simulate(scenario)
         >>> test_swarm_recovers()
     """
-    managers, workers = ((n,) if isinstance(n, int) else tuple(n) for n in (managers, workers))
+    managers, workers = _list_sizes("managers", managers), _list_sizes("workers", workers)
+    _check_conflicts(cluster or {}, max_services, env, has_stack=stack is not None)
+    if max_services is None:
+        max_services = MAX_SERVICES if stack is None else 0
     if faults is None:
         faults = list_default_kinds(operate=operations, disk_loss=stack is None)
     check_event_counts(min_events, max_events, faults)
@@ -165,14 +170,61 @@ def scenarios(
         kinds=validate_kinds(faults),
         min_events=min_events,
         max_events=max_events,
-        max_services=max_services if stack is None else 0,
+        max_services=max_services,
         operations=operations,
         settle=settle,
         cluster=cluster or {},
         user_settings=user_settings,
         file_warnings=file_warnings,
     )
+    _check_clusters(space)
     return _draw_scenario(space)
+
+
+def _list_sizes(name: str, sizes: int | Sequence[int]) -> tuple[int, ...]:
+    listed = tuple(sizes) if isinstance(sizes, Iterable) else (sizes,)
+    if not listed or not all(isinstance(size, int) for size in listed):
+        raise InvalidSpec(f"{name}: expected a number or a list of numbers, found {sizes!r}")
+    return listed
+
+
+def _check_conflicts(
+    cluster: Mapping[str, Any],
+    max_services: int | None,
+    env: Mapping[str, Any] | None,
+    *,
+    has_stack: bool,
+) -> None:
+    """Raise `InvalidSpec` if an argument of `scenarios` would be ignored because of another."""
+    for role in ("managers", "workers"):
+        if role in cluster:
+            raise InvalidSpec(
+                f"cluster: '{role}' can't be set here; use the argument {role}={cluster[role]!r}"
+            )
+    if has_stack and max_services:
+        raise InvalidSpec(
+            "max_services: no services are generated with `stack`; remove one of them"
+        )
+    if env and not has_stack:
+        raise InvalidSpec("env: only a stack file has variables; add `stack`, or remove `env`")
+
+
+def _check_clusters(space: _SearchSpace) -> None:
+    """Check that every cluster size is valid, and that the required faults are possible."""
+    with attribute_errors_to_call("scenarios()"):
+        clusters = [
+            load_scenario(
+                "simswarm: 1\nname: drawn\n",
+                {"cluster": {"managers": managers, "workers": workers, **space.cluster}},
+            )
+            # The sizes in between are valid if the extremes are, and allow no other faults.
+            for managers, workers in (
+                (min(space.managers), min(space.workers)),
+                (max(space.managers), max(space.workers)),
+            )
+        ]
+    if space.min_events:
+        check_faults_are_possible(clusters, space.kinds)
 
 
 def _load_user_settings(

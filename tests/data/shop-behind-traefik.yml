@@ -11,7 +11,7 @@ services:
     environment: {DB_HOST: db}
     deploy:
       replicas: 2
-      labels: {traefik.enable: "true"}
+      labels: {traefik.enable: "true", traefik.http.services.web.loadbalancer.server.port: "80"}
       restart_policy: {condition: on-failure}
   db:
     image: postgres:16

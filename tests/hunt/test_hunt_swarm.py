@@ -181,8 +181,8 @@ def test_a_failure_is_found_shrunk_and_reproduced_by_its_file(shrunk):
     assert all(small.necessary)
     assert texts[-1] == small.text
     assert len(small.text) < len(found.text)
-    assert "{after: grow, within: 20s}" in small.text, "expectations stay as they are"
-    assert "scale: {web: 4}" in small.text, "only faults are simplified"
+    assert "{after: 30s, within: 20s}" in small.text, "expectations keep their times"
+    assert "scale" not in small.text, "the swarm fails to converge without it too"
     for caught in (small, found):
         run = simswarm.run(caught.text)
         assert (run.verdict, run.digest) == ("fail", caught.digest)

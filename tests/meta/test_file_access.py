@@ -72,6 +72,7 @@ OTHER_READERS = {
     "runner/journal.py": {"read_file"},  # a journal's own files
     "live/hosts/host.py": {"open"},  # a channel, not a file
     "live/hosts/image.py": {"open", "read_bytes"},  # the build context
+    "live/hosts/pip_certificates.py": {"read_bytes"},  # named by the user, not by a scenario
     "live/watchdog.py": {"open"},  # os.devnull
     "live/supervisor/local_node.py": {"read_text"},  # a node's log
     "live/supervisor/processes.py": {"read_bytes"},  # /proc

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 import doctest
 import inspect
+import pydoc
 import re
 import textwrap
 from collections.abc import Iterator
@@ -147,3 +148,15 @@ def test_the_examples_in_a_docstring_print_what_they_quote(name, tmp_path, monke
 
 def test_every_entry_point_is_public():
     assert set(ENTRY_POINTS) <= set(PUBLIC_OBJECTS)
+
+
+def test_help_describes_every_public_name_of_the_lab():
+    lab = import_module("simswarm.lab")
+    text = pydoc.plain(pydoc.render_doc(lab))
+    assert "hunt(" in text
+    classes = [name for name in dir(lab) if inspect.isclass(getattr(lab, name)) and name != "Any"]
+    assert [name for name in classes if name[0] != "_" and f"class {name}" not in text] == []
+
+
+def test_load_scenario_accepts_the_name_of_a_built_in_scenario():
+    assert import_module("simswarm").load_scenario("leader-crash").name == "leader-crash"

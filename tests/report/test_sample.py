@@ -69,9 +69,14 @@ def test_a_censored_quantile_is_a_lower_bound():
     }  # fmt: skip
 
 
+def test_a_legend_names_each_run_once():
+    sample = Sample((1.0, 2.0), (55.0,), partial=1)
+    assert sample.describe_runs() == "3 runs, 1 of them > 55 s; omitted: 1 partial"
+
+
 def test_a_curve_ends_at_its_bound_even_if_all_runs_are_censored():
     figure = ecdf("T", "s", {"a": Sample((), (55.0, 55.0)), "b": Sample((90.0,))}).figure
     assert max(figure.axes[0].lines[0].get_xdata()) == 55
     (legend,) = figure.legends
-    assert legend.get_texts()[0].get_text() == "a (2 runs, 2 runs > 55 s)"
+    assert legend.get_texts()[0].get_text() == "a (2 runs > 55 s)"
     assert "`until`" in legend.get_title().get_text()

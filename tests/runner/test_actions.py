@@ -57,6 +57,7 @@ EXAMPLES = {
     "raft": "{do: campaign, target: m1}",
     "heal": "TARGET",
     "disk": "{target: TARGET, slow: 1ms}",
+    "ports": "{node: w1, bound: [80, 53/udp]}",
     "memory": "{target: TARGET, used: 1g}",
     "clock": "{target: TARGET, jump: 1s}",
     "image": "{'web:1': {pull: missing}}",
@@ -75,8 +76,12 @@ PREREQUISITES = {
     "heal": "partition: [w1]",
 }
 """The earlier action without which an example would have nothing to do."""
-FOLLOW_UPS = {"image": "  - {at: 5100ms, scale: {web: 2}}\n"}
+FOLLOW_UPS = {
+    "image": "  - {at: 5100ms, scale: {web: 2}}\n",
+    "push": "  - {at: 5100ms, docker: service create -d --name other web:1}\n",
+}
 """The later event without which an example would affect nothing."""
+RUN_LENGTHS = {"patch": "40s", "push": "9s"}
 
 CLASSES = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
 SWARM_ACTIONS = filter_action_keys(lambda action: action.runs != "raft_only")
@@ -91,7 +96,7 @@ def write_example(verb: str, target: str = "w1") -> str:
     return f"""simswarm: 1
 cluster: {{managers: 1, workers: 1, network: perfect, node: {{boot: 1s}}}}
 stack: {{services: {{web: {{image: 'web:1'}}}}}}
-until: {"40s" if verb == "patch" else "7s"}
+until: {RUN_LENGTHS.get(verb, "7s")}
 events:
   - {{at: 3s, {PREREQUISITES.get(verb, "note: ready")}}}
   - {{id: example, at: 5s, {duration}{verb}: {EXAMPLES[verb].replace("TARGET", target)}}}

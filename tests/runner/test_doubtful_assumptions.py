@@ -11,7 +11,18 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
 from simswarm.swarm.base.time import SECOND
-from tests.runner.test_polling import NAMED, SOCKET, SWARM, app, build, flags, load, on
+from tests.runner.test_polling import (
+    NAMED,
+    PORT,
+    SOCKET,
+    SWARM,
+    app,
+    build,
+    flags,
+    load,
+    on,
+    portless_app,
+)
 
 HEAD = """simswarm: 1
 cluster: {managers: 1, workers: 0, network: perfect}
@@ -72,6 +83,7 @@ def test_a_recording_infers_no_calls_from_injected_commands(tmp_path):
     ("host", "resolve", "verdict"),
     [
         ("sokc", "1s", "undecided"),
+        ("docker-api", "1s", "undecided"),
         ("sock", "1s", "pass"),
         ("manager.example.org", "1s", "pass"),
         ("sokc", {"every": "1s", "asks": "managers"}, "pass"),
@@ -89,4 +101,29 @@ def test_a_misspelled_socket_proxy_leaves_expectations_undecided(host, resolve, 
     )
     run = play(load(data))
     assert run.verdict == verdict
-    assert all("did you mean 'sock'?" in premise.message for premise in run.unmet_premises)
+    hint = "did you mean 'sock'?" if host == "sokc" else "check its spelling"
+    assert all(hint in premise.message for premise in run.unmet_premises)
+
+
+@pytest.mark.parametrize(
+    ("labels", "applications", "verdict"),
+    [
+        ([], {}, "undecided"),
+        ([PORT], {}, "pass"),
+        (["traefik.port=80"], {}, "pass"),
+        ([], {"traefik": {"resolve": "always"}}, "pass"),
+    ],
+)
+def test_a_missing_port_label_is_undecided_if_traefiks_settings_are_unknown(
+    labels, applications, verdict
+):
+    data = build(
+        {"volumes": ["/t.yml:/etc/traefik/traefik.yml"]},
+        portless_app(NAMED, *labels),
+        applications=applications,
+        expect=[{"at_end": "time > 1"}],
+        until="2s",
+    )
+    run = play(load(data))
+    assert run.verdict == verdict
+    assert all("no port label" in premise.message for premise in run.unmet_premises)

@@ -278,7 +278,7 @@ def test_no_election_is_needed_where_a_leader_continues(stage):
     stage.view.event_times.fire("crash", stage.view.now)
     stage.look()
     assert checker.verdict is None
-    assert stage.end(60).message == "no election was needed; m1 is the leader"
+    assert stage.end(60).message == "no election was needed after 20.0 s; m1 is the leader"
 
 
 def test_a_leader_without_a_quorum_does_not_count_as_a_leader(stage):

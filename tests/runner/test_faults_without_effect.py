@@ -31,6 +31,9 @@ def run(*events: str) -> simswarm.Run:
         ("at: 1s, partition: [[w1]], for: 0s", "'for: 0s'"),
         ("at: 1s, pause: w1, for: 0s", "'for: 0s'"),
         ("at: 1s, registry: {down: true}, for: 0s", "'for: 0s'"),
+        ("at: 5s, push: {'web:1': {healthy: never}}", "no node pulled"),
+        # The new task is pinned to the digest that the tag had before.
+        ("at: 2s, push: {'web:1': {healthy: never}}", "no node pulled"),
         ("at: 6s, crash: w1", "when the run ended"),
         ("every: 6s, partition: [[w1]]", "when the run ended"),
         ("at: 6s, registry: {down: true}", "when the run ended"),
@@ -50,9 +53,35 @@ def test_a_fault_without_effect_leaves_a_run_undecided_unless_it_may_fail(event,
 
 
 @pytest.mark.parametrize(
+    ("fault", "end"),
+    [
+        ("partition: [[w1]]", "heal: all"),
+        ("partition: [[w1]]", "heal: it"),
+        ("partition: [[w1]]", "heal: w1"),
+        ("partition: [[w1]]", "heal: [[w1], [m1]]"),
+        ("link: {from: m1, to: w1, loss: 50%}", "heal: m1"),
+        ("pause: w1", "resume: all"),
+        ("registry: {down: true}", "registry: {down: false}"),
+        ("slow: {target: w1, service_time: 1s}", "slow: {target: w1, service_time: 0s}"),
+    ],
+)
+def test_a_fault_that_another_event_ends_at_once_has_no_effect(fault, end):
+    undecided = run(f"{{id: it, at: 1s, {fault}}}", f"{{at: 1s, {end}}}")
+    (premise,) = undecided.unmet_premises
+    assert (undecided.verdict, undecided.failed_events) == ("undecided", {0})
+    assert "at the same instant" in premise.message
+    assert run(f"{{id: it, at: 1s, {fault}}}", f"{{at: 1001ms, {end}}}").verdict == "pass"
+
+
+@pytest.mark.parametrize(
     "event",
     [
         "{at: 1s, crash: w1, for: 0s}",
+        "{at: 1s, crash: w1}, {at: 1s, restart: w1}",
+        "{at: 1s, heal: all}, {at: 1s, partition: [[w1]], for: 1s}",
+        "{at: 1s, pause: all, for: 1s}, {at: 1s, resume: m1}",
+        "{every: 2s, pause: w1, for: 1s}, {at: 2s, resume: w1}",
+        "{at: 1s, push: {'web:1': {}}}, {at: 2s, update: {service: web, image: 'web:1'}}",
         "{at: 5999ms, crash: w1}",
         "{every: 3s, pause: w1, for: 1s}",
         "{at: 5s, partition: [[w1]]}, {at: 6s, heal: all}",
@@ -85,7 +114,8 @@ expect: [{availability: {service: web, failed_requests: 0}}]
 
 def test_a_session_that_ends_with_a_fault_replays_and_passes():
     with closing(Session(load_served_scenario(None, {}), MANUAL)) as session:
-        for action in ({"image": {"web:1": {"start": "fail"}}}, {"crash": "w1"}):
+        actions = [{"image": {"web:1": {"start": "fail"}}}, {"pause": "m1"}, {"resume": "m1"}]
+        for action in (*actions, {"crash": "w1"}):
             session.inject(Event.model_validate({"at": "0s", **action}))
         recording = session.recording()
     assert simswarm.run(recording).verdict == "pass"

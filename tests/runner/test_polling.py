@@ -35,6 +35,10 @@ def flags(*words: str) -> dict[str, Any]:
 
 
 def app(*labels: str, **deploy: Any) -> dict[str, Any]:
+    return portless_app(PORT, *labels, **deploy)
+
+
+def portless_app(*labels: str, **deploy: Any) -> dict[str, Any]:
     return {"deploy": {"replicas": 2, "labels": ["traefik.enable=true", *labels], **deploy}}
 
 
@@ -101,9 +105,15 @@ CASES = {
         "W240",
     ),
     "unknown network": ({}, app("traefik.swarm.network=frnt"), "some", "W241"),
-    "foreign network": ({}, app("traefik.swarm.network=back"), "all", "W241"),
+    "foreign network": ({}, app("traefik.swarm.network=a_back"), "all", "W241"),
     "prefixed network": ({"networks": ["back"]}, app("traefik.swarm.network=a_back"), "none", ""),
-    "missing prefix": ({"networks": ["back"]}, app("traefik.swarm.network=back"), "none", "W241"),
+    "missing prefix": ({"networks": ["back"]}, app("traefik.swarm.network=back"), "some", "W241"),
+    "missing prefix in the flag": (
+        {"networks": ["back"], **flags(f"{SWARM}.network=back")},
+        app(),
+        "some",
+        "W241",
+    ),
     "missing prefix, one network": (
         {"networks": ["back"]},
         app("traefik.swarm.network=back") | {"networks": ["back"]},
@@ -132,8 +142,9 @@ CASES = {
         "all",
         "W243",
     ),
-    "router and port": ({}, app(NAMED, RULE, PORT), "none", ""),
-    "router without port": ({}, app(NAMED, RULE), "all", "W243"),
+    "router and port": ({}, app(NAMED, RULE), "none", ""),
+    "router without port": ({}, portless_app(NAMED, RULE), "all", "W243"),
+    "neither router nor port": ({}, portless_app(NAMED), "all", "W243"),
     "constraint met": (flags(f"{SWARM}.constraints=Label(`a`,`b`)"), app(NAMED, "a=b"), "none", ""),
     "constraint not met": (flags(f"{SWARM}.constraints=Label(`a`,`b`)"), app(NAMED), "all", ""),
     "file provider": (flags("--providers.file.directory=/d"), {}, "none", ""),
@@ -214,6 +225,7 @@ def test_check_warns_about_a_misspelled_endpoint(
     ("resolve", "proxy", "failures"),
     [
         ({"network": "front"}, {}, "none"),
+        ({"network": "back"}, {"networks": ["back"], **flags(f"{SWARM}.network=back")}, "none"),
         ({"network": "any", "every": "1s"}, flags(f"{SWARM}.network=front"), "some"),
         ({"network": "front", "asks": "managers"}, on("worker"), "none"),
         ({"asks": "socket"}, {"image": "lb:1", "command": [], **on("worker")}, "all"),
@@ -243,7 +255,7 @@ def test_traefik_keeps_its_last_routes_on_a_demoted_node(is_updated: bool) -> No
 @pytest.mark.slow
 def test_a_redeployed_traefik_uses_its_new_flags() -> None:
     fixed = build(flags(f"{SWARM}.network=front"), app())["stack"]
-    data = build(flags(f"{SWARM}.network=back"), app(), events=[{"at": "5s", "deploy": fixed}])
+    data = build(flags(f"{SWARM}.network=a_back"), app(), events=[{"at": "5s", "deploy": fixed}])
     assert measure(load(data | {"until": "40s"})) == "some"
 
 
@@ -257,7 +269,7 @@ def test_a_redeployed_traefik_uses_its_new_flags() -> None:
 def test_a_config_replaces_the_flags(name: str, text: str, tmp_path: Path) -> None:
     (tmp_path / name).write_text(text)
     proxy = {"configs": [{"source": "static", "target": f"/etc/traefik/{name}"}]}
-    data = build(proxy, app(PORT), applications={}, stack={"configs": {"static": {"file": name}}})
+    data = build(proxy, app(), applications={}, stack={"configs": {"static": {"file": name}}})
     (tmp_path / "scenario.yaml").write_text(json.dumps(data))
     scenario = load_scenario(tmp_path / "scenario.yaml")
     for loaded in (scenario, load_locked(format_locked_scenario(scenario))):
@@ -293,15 +305,15 @@ def test_an_invalid_resolve_is_an_error_with_a_hint(
 @pytest.mark.parametrize(
     ("proxy", "backend", "codes"),
     [
-        ({}, app(NAMED, PORT), ""),
-        ({}, app() | {"networks": ["front"]}, "W243"),
-        ({}, app(NAMED, PORT, "traefik.swarm.lbswam=true"), "W243"),
-        ({"volumes": []}, app(NAMED, PORT), "W242"),
-        (flags(f"{SWARM}.endpoint=tcp://elsewhere:2375"), app(NAMED, PORT), ""),
-        ({"deploy": {}}, app(NAMED, PORT), "W242"),
-        ({"networks": ["back"]}, app("traefik.swarm.network=back", PORT), "W241"),  # no prefix
-        ({"networks": ["back"]}, app("traefik.swarm.network=shop_back", PORT), ""),
-        ({"image": "other:1", "command": []}, app(PORT), "W240"),  # Traefik is in another stack
+        ({}, app(NAMED), ""),
+        ({}, portless_app() | {"networks": ["front"]}, "W243"),
+        ({}, app(NAMED, "traefik.swarm.lbswam=true"), "W243"),
+        ({"volumes": []}, app(NAMED), "W242"),
+        (flags(f"{SWARM}.endpoint=tcp://elsewhere:2375"), app(NAMED), ""),
+        ({"deploy": {}}, app(NAMED), "W242"),
+        ({"networks": ["back"]}, app("traefik.swarm.network=back"), "W241"),  # no prefix
+        ({"networks": ["back"]}, app("traefik.swarm.network=shop_back"), ""),
+        ({"image": "other:1", "command": []}, app(), "W240"),  # Traefik is in another stack
     ],
 )
 def test_check_warns_about_plain_stack_files(

@@ -18,7 +18,7 @@ cluster:
   {{managers: 1, workers: 1, engine: "{engine}",
     raft: {{snapshot_interval: 5, log_entries_for_slow_followers: 1}}}}
 events:
-  - {{at: 1s, docker: "service create --name many --replicas 400 --constraint node.id==a web:1"}}
+  - {{at: 1s, docker: "service create --name m --replicas 400 --constraint node.labels.a==b web:1"}}
   - {{every: {{period: 1s, start: 5s, times: 8}}, docker: node update --label-add n=1 m1}}
   - {{at: 20s, link: {{from: m1, to: w1, oneway: true, bandwidth: {bandwidth}}}}}
   - {{at: 21s, promote: w1}}
@@ -87,3 +87,16 @@ expect:
 until: 85s
 """)
     assert done.verdict == ("pass" if works else "fail")
+
+
+@pytest.mark.parametrize("latency", ["9ms", "40ms", "200ms"])
+def test_an_ample_bandwidth_does_not_change_how_long_writes_take(latency):
+    def measure(**bandwidth: str) -> float:
+        cluster = simswarm.Cluster(managers=2, workers=0)
+        cluster.act(link={"from": "m1", "to": "m2", "latency": latency, **bandwidth})
+        start = cluster.now
+        for number in range(5):
+            cluster.docker(f"-H m1 node update --label-add n={number} m1")
+        return cluster.now - start
+
+    assert measure() == pytest.approx(measure(bandwidth="100gbit"), abs=0.1)

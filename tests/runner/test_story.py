@@ -47,7 +47,7 @@ def test_the_leaderless_time_is_reported_where_the_leader_was_lost():
     )
     assert lines == [
         "m1 loses power [event crash]",
-        "no leader for 14.2 s: nothing can be scheduled, existing tasks keep running",
+        "no leader for 14.2 s: nothing can be scheduled, surviving tasks keep running",
         "m3 is leader, term 2",
         "m1 is back, now follower",
     ]
@@ -440,3 +440,23 @@ def test_the_story_says_which_part_of_the_network_heals():
         "the network heals for w1",
         "the network heals",
     ]
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "is_stopped"),
+    [
+        ("process.crash", {"lose": "unsynced"}, True),
+        ("engine.container", {"task": "t1", "action": "die"}, True),
+        ("process.crash", {"lose": "nothing", "containers": "run"}, False),
+    ],
+)
+def test_a_task_whose_container_has_stopped_runs_only_according_to_swarm(kind, fields, is_stopped):
+    lines = told(
+        task(1, "running"),
+        task(2, "starting", assigned="w2"),
+        ("w1", "engine.container", {"task": "t1", "action": "start"}),
+        ("w1", kind, fields, 1.0),
+        (*task(2, "running", assigned="w2"), 2.0),
+    )
+    belief = "Swarm believes that all 2 web tasks run, but the container on w1 has stopped"
+    assert lines[-1] == (belief if is_stopped else "all 2 web tasks run")

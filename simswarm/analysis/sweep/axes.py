@@ -27,6 +27,13 @@ class Axis(NamedTuple):
         """True if the axis is measured in seconds."""
         return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
 
+    @property
+    def unit(self) -> str:
+        """The text after a number on this axis: `s`, `%`, or what is counted."""
+        if self.is_time:
+            return "s"
+        return "%" if self.title.endswith(" in %") else f"({self.title})"
+
 
 def measures_duration(check: expect.Check) -> bool:
     """Return True if an expectation measures a downtime, or the time until a state is reached."""

@@ -8,7 +8,7 @@ A cell is a combination of grid values, and runs with every seed. A measure is t
 expectation (or its kind, if that is unique), or one of `COUNTS`. Without `until`, a run continues
 until its measured times are known, and `extended_until` is the `until` that reproduces it. A time
 that is still unknown at the end is censored: `waited` is its lower bound. If a run ended inside the
-expectation's window, the row has no value and is marked `partial`.
+expectation's window or before its deadline, the row has no exact value and is marked `partial`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
+from simswarm.analysis.sweep.notes import describe_failed_updates
 from simswarm.files.userfiles import OptionalOutput, make_subfolder
 from simswarm.runner.journal import Row
 from simswarm.runner.runner import ScenarioRunner
@@ -83,6 +84,8 @@ def run_job(job: Job) -> list[Row]:
             if run.unmet_premises:
                 row["error"] = "; ".join(map(str, run.unmet_premises))
             row["assumptions"] = [str(assumption) for assumption in run.assumptions]
+            if failed_updates := describe_failed_updates(result):
+                row["failed_updates"] = failed_updates
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)
                 row[f"{name}.partial"] = is_partial(result, name)

@@ -38,6 +38,7 @@ from simswarm.analysis.sweep.job import (
     save_bundle,
     split_runs,
 )
+from simswarm.analysis.sweep.notes import format_unused_setting_warnings, summarize_failed_updates
 from simswarm.files.userfiles import (
     OptionalOutput,
     refuse_overwriting_inputs,
@@ -49,7 +50,6 @@ from simswarm.report.sample import Sample, compute_wilson_interval
 from simswarm.runner.executor import get_job_result
 from simswarm.runner.journal import Journal, Row, build_run_parameters
 from simswarm.scenario.grammar.quantities import MAX_RUNS
-from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import derive_expectation_names
@@ -86,7 +86,7 @@ class Plan(Value, frozen=True):
     file_warnings: tuple[str, ...] = ()
     """The warnings about private files that any cell reads."""
     notes: tuple[str, ...] = ()
-    """A warning for each entry of `images` that has no effect in any cell."""
+    """A warning for each entry of `images` or `env` that has no effect in any cell."""
 
     @property
     def base(self) -> str:
@@ -167,12 +167,14 @@ def plan(
     grid_cells = tuple(expand_grid(grid))
     text = format_locked_scenario(scenario)
     warnings = dict(scenario.origin.file_warnings)
-    notes = format_unused_image_warnings(scenario)
+    notes: dict[tuple[str, str], str] = {}
     for cell in grid_cells:
         varied = load_cell_scenario(text, cell, str(Path(scenario.file).parent))
         warnings |= varied.origin.file_warnings
-        unused = format_unused_image_warnings(varied)
-        notes = {name: note for name, note in notes.items() if name in unused}
+        unused = format_unused_setting_warnings(scenario, varied, list(grid))
+        if cell is grid_cells[0]:
+            notes = unused
+        notes = {setting: note for setting, note in notes.items() if setting in unused}
     measured = _resolve_measures(scenario, measures)
     return Plan(scenario, grid_cells, chosen, measured, tuple(warnings), tuple(notes.values()))
 
@@ -349,6 +351,8 @@ class CellSummary(Value, frozen=True):
     cell: Cell
     verdicts: dict[str, int]
     samples: dict[str, Sample]
+    notes: tuple[str, ...]
+    """A note for each update that was paused or rolled back."""
 
     @property
     def runs(self) -> int:
@@ -378,6 +382,7 @@ def summarise(
             cells[number],
             dict(sorted(Counter(row["verdict"] for row in cell_rows).items())),
             {name: sample(cell_rows, name) for name in measures},
+            tuple(summarize_failed_updates(cell_rows)),
         )
         for number, cell_rows in sorted(by_cell.items())
     ]
@@ -393,18 +398,19 @@ def collect_assumptions(rows: Iterable[Row]) -> list[str]:
 def sample(rows: Sequence[Row], name: str) -> Sample:
     """Collect the values of a metric from result rows into a statistical sample.
 
-    Runs that ended before the measured event are recorded as censored.
+    Each run is counted once: a partial run that has a lower bound is recorded only as censored.
     """
     reached = [row[name] for row in rows if row.get(name) is not None]
     censored = [row.get(f"{name}.waited") for row in rows if row.get(name) is None]
     waited = [float(bound) for bound in censored if bound is not None]
+    unknown = [
+        row
+        for row in rows
+        if row.get(name) is None and row.get(f"{name}.waited") is None and row["verdict"] != BUG
+    ]
     # rows that were read from runs.csv contain strings
-    complete = [row for row in rows if row.get(f"{name}.partial") not in (True, "True")]
-    unmeasured = sum(
-        row.get(name) is None and row.get(f"{name}.waited") is None and row["verdict"] != BUG
-        for row in complete
-    )
-    return Sample(tuple(map(float, reached)), tuple(waited), len(rows) - len(complete), unmeasured)
+    partial = sum(row.get(f"{name}.partial") in (True, "True") for row in unknown)
+    return Sample(tuple(map(float, reached)), tuple(waited), partial, len(unknown) - partial)
 
 
 def build_summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:

@@ -20,10 +20,17 @@ import numpy as np
 from numpy.typing import NDArray
 
 from simswarm.analysis.sweep.axes import Axis, build_axis
+from simswarm.analysis.sweep.notes import summarize_failed_updates
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
 from simswarm.report.figure import Drawing
-from simswarm.report.sample import Sample, build_censoring_notes, compute_wilson_interval, ecdf
+from simswarm.report.sample import (
+    Limit,
+    Sample,
+    build_censoring_notes,
+    compute_wilson_interval,
+    ecdf,
+)
 from simswarm.runner.journal import Row
 from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.scenario.model import Scenario
@@ -39,8 +46,8 @@ class Table:
 
     - each path of the grid: numbers if all its values are numbers, otherwise strings;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
-    - each measure `NAME`, durations in seconds: `inf` if the run ended before the state was
-      reached, `nan` if the measurement didn't begin or end, or if simswarm failed;
+    - each measure `NAME`, durations in seconds: `inf` if only a lower bound is known, even in a
+      partial run; `nan` if not even a bound is known, or if simswarm failed;
     - `NAME.censored` and `NAME.partial`, booleans, and `NAME.waited`: the lower bound in seconds of
       a censored time, otherwise `nan`;
     - `extended_until`: the `until` in seconds that repeats a run which was extended to measure a
@@ -236,17 +243,15 @@ class Table:
                 f"`by` must be a grid path: the grid varies {', '.join(self.grid) or 'nothing'}, "
                 f"not '{by}'"
             )
-        unit, limit = (
-            Axis(measure) if self._scenario is None else build_axis(self._scenario, measure)
-        )
+        axis = Axis(measure) if self._scenario is None else build_axis(self._scenario, measure)
         limit_varies = any(path.startswith("expect.") for path in self.grid)
-        limits = [] if limit is None or limit_varies else [limit]
+        limits = [] if axis.limit is None or limit_varies else [Limit(axis.limit, axis.unit)]
         title = f"{self.name}: {measure}"
         if failed := int(np.sum(self["verdict"] == "bug")):
             title += f" (without {plural(failed, 'run')} in which simswarm failed)"
         if kind == "ecdf" or (kind is None and by is None):
             return self._attach_input_files(
-                ecdf(title, unit, self.samples(measure, [by] if by else self.grid), limits)
+                ecdf(title, axis.title, self.samples(measure, [by] if by else self.grid), limits)
             )
         if kind not in (None, "band"):
             raise ValueError(_format_unknown_name("kind", kind, ("band", "ecdf")))
@@ -257,7 +262,7 @@ class Table:
             label: _group_samples_by_value(rows, by, measure)
             for label, rows in _group_rows(self._rows, others).items()
         }
-        return self._attach_input_files(plot_percentile_band(title, by, unit, curves, limits))
+        return self._attach_input_files(plot_percentile_band(title, by, axis.title, curves, limits))
 
     def _attach_input_files(self, drawing: Drawing) -> Drawing:
         files = () if self._scenario is None else self._scenario.origin.input_files
@@ -269,6 +274,7 @@ class Table:
             verdicts = sorted(Counter(row["verdict"] for row in rows).items())
             lines.append(f"{label}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).summary}" for name in self.measures]
+            lines += [f"    note: {note}" for note in summarize_failed_updates(rows)]
         lines += build_censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [
             f"assumed {line}" for line in merge_assumption_lines(collect_assumptions(self._rows))

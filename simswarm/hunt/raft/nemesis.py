@@ -22,6 +22,7 @@ from functools import partial
 from operator import call
 
 from simswarm.hunt.raft.member_inspector import MemberInspector
+from simswarm.hunt.raft.missed_faults import FaultTracker, is_only_a_filter
 from simswarm.hunt.raft.node import HaltedMember, MemberBooter, OperatorRequests
 from simswarm.hunt.raft.operator import Operator
 from simswarm.hunt.raft.plan import (
@@ -51,12 +52,12 @@ from simswarm.hunt.raft.plan import (
     Slow,
     Transfer,
 )
+from simswarm.hunt.raft.plan import targets as list_targets
 from simswarm.hunt.raft.replays import MessageReplayer
 from simswarm.swarm.base.effects import Effect, Halt, Input, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.base.values import replace
 from simswarm.swarm.raftmember.consensus import REMOVED
 from simswarm.worlds.sim.distributions import Uniform
 from simswarm.worlds.sim.driver import Host
@@ -101,20 +102,21 @@ class Nemesis:
         """Number of faults of each kind that had an effect."""
         self.cuts: dict[FaultID, None] = {}
         """The active network faults."""
+        self.tracker = FaultTracker(plan)
         requests = OperatorRequests() if members is None else members.operator_requests
-        self.operator = Operator(world, plan, self._inspector, requests, self.fired)
-        self.replays = MessageReplayer(world, Entropy(plan.seed, "/replays"))
+        self.operator = Operator(world, plan, self._inspector, requests, self.fired, self.tracker)
+        self.replays = MessageReplayer(world, Entropy(plan.seed, "/replays"), self.tracker)
         self._has_replays = any(isinstance(fault, Replay) for fault in plan.faults)
         self._is_recovering = False
         self._core: tuple[str, ...] = ()
         self._reconnected: tuple[str, ...] = ()
         """Members outside the core that `reconnect_unhealed_members` has reconnected."""
-        self._event_crashes: list[CrashOnEvent] = []
-        """Pending `CrashOnEvent`s; `nth` counts down."""
+        self._event_crashes: list[tuple[CrashOnEvent, int]] = []
+        """Pending `CrashOnEvent`s, each with the number of occurrences that it still awaits."""
         self._writing: dict[tuple[str, str], int] = {}
         """Boot numbers of members whose write is not durable yet, by member and event."""
-        self._downtimes: dict[str, int] = {}
-        """Downtime in milliseconds of members that will crash in the middle of a step."""
+        self._step_crashes: dict[str, CrashOnEvent] = {}
+        """The pending faults that will crash a member in the middle of a step, by member."""
         self._is_crashing = False
         """True while the nemesis itself crashes a member, so that `on_crash` ignores the crash."""
         self._drifting: dict[str, None] = {}
@@ -126,6 +128,14 @@ class Nemesis:
     def _inject_fault(self, fault: Fault) -> None:
         if self._is_recovering:
             return
+        if _needs_leader_now(fault) and not self._resolve_target(LEADER):
+            self.tracker.record_missing_leader(fault)
+        fired_before = self.fired.total()
+        self._begin_fault(fault)
+        if self.fired.total() > fired_before and not _awaits_message(fault):
+            self.tracker.record_effect(fault)
+
+    def _begin_fault(self, fault: Fault) -> None:
         match fault:
             case Crash(_, node, lose, down):
                 self._crash_member(self._resolve_target(node), lose, down, "crash")
@@ -215,9 +225,14 @@ class Nemesis:
             self.fired[kind] += 1
             self._schedule_after(down, self._restart_member, name)
 
+    def _crash_on_event(self, name: str, fault: CrashOnEvent) -> None:
+        if self.world.host(name).up:
+            self.tracker.record_effect(fault)
+        self._crash_member(name, fault.lose, fault.down, "crash_on_event")
+
     def _stop_member(self, name: str, lose: Loses) -> bool:
         """Crash a member without restarting it. Return False if it is down already."""
-        self._downtimes.pop(name, None)
+        self._step_crashes.pop(name, None)
         self._is_crashing = True
         has_crashed = self.world.crash(name, lose)
         self._is_crashing = False
@@ -231,11 +246,11 @@ class Nemesis:
 
     def _arm_crash_on_event(self, fault: CrashOnEvent) -> None:
         if fault.on != "effect":
-            self._event_crashes.append(fault)
+            self._event_crashes.append((fault, fault.nth))
             return
         name = self._resolve_target(fault.node)
         if name and self.world.crash_at_effect(name, fault.nth, fault.lose):
-            self._downtimes[name] = fault.down
+            self._step_crashes[name] = fault
 
     def _corrupt_disk(self, name: str, fault: Corrupt) -> None:
         if self._damaged is None or not name or name in self.lost:
@@ -295,6 +310,7 @@ class Nemesis:
             return
         if fault.drop:
             self.fired["filter"] += 1
+            self.tracker.watch_filter(fault, sources, targets)
         elif fault.hold:
             self.fired["clog"] += 1
         else:
@@ -356,6 +372,8 @@ class Nemesis:
             return
         if self._has_replays:
             self.replays.on_step(host, input, effects)
+        if self.tracker.unused_filters:
+            self.tracker.match_filters(host.name, effects, self.world.now)
         if not self._event_crashes:
             return
         events = self._inspector.detect_events(host, effects)
@@ -369,14 +387,14 @@ class Nemesis:
                 self._writing[host.name, begun] = host.boot_number
         if not events:
             return
-        for position, fault in enumerate(self._event_crashes):
+        for position, (fault, awaited) in enumerate(self._event_crashes):
             if fault.on not in events or not self._is_target(fault.node, host):
                 continue
-            if fault.nth > 1:
-                self._event_crashes[position] = replace(fault, nth=fault.nth - 1)
+            if awaited > 1:
+                self._event_crashes[position] = (fault, awaited - 1)
                 continue
             del self._event_crashes[position]
-            crash = partial(self._crash_member, host.name, fault.lose, fault.down, "crash_on_event")
+            crash = partial(self._crash_on_event, host.name, fault)
             self.world.env.call_in(_SOON, self._call_unless_recovering, crash)
             break
 
@@ -390,7 +408,7 @@ class Nemesis:
 
     def on_crash(self, host: Host) -> None:
         """Schedule the restart of a member that crashed while handling an input, or halted."""
-        down = self._downtimes.pop(host.name, None)
+        fault = self._step_crashes.pop(host.name, None)
         if self._is_crashing or host.name in self.lost or host.name in self.removed:
             return
         if self._is_recovering:
@@ -398,9 +416,10 @@ class Nemesis:
             if host.name in self._core:
                 self._schedule_after(self.plan.max_election_timeout, self.world.restart, host.name)
             return
-        if down is not None:
+        if fault is not None:
             self.fired["effect"] += 1
-            self._schedule_after(down, self._restart_member, host.name)
+            self.tracker.record_effect(fault)
+            self._schedule_after(fault.down, self._restart_member, host.name)
         elif host.disk.fault == DiskFault():
             self._schedule_after(self.plan.max_election_timeout, self._restart_member, host.name)
 
@@ -496,7 +515,7 @@ class Nemesis:
         world = self.world
         host = world.host(name)
         world.resume(name)
-        if name in self._downtimes:
+        if name in self._step_crashes:
             world.cancel_pending_crash(name)
         if host.service_time:
             world.set_service_time(name, 0)
@@ -506,3 +525,17 @@ class Nemesis:
             world.set_timer_lateness(name, None)
         if name in self._drifting:
             world.inject_clock_fault(name, drift=0)
+
+
+def _needs_leader_now(fault: Fault) -> bool:
+    """Return True if a fault needs a leader at its start time, and doesn't wait for one."""
+    if isinstance(fault, Change) or (isinstance(fault, CrashOnEvent) and fault.on != "effect"):
+        return False
+    return isinstance(fault, Transfer) or LEADER in list_targets(fault)
+
+
+def _awaits_message(fault: Fault) -> bool:
+    """Return True if a fault has an effect only once a matching message is sent."""
+    if isinstance(fault, Link):
+        return bool(fault.drop) and is_only_a_filter(fault)
+    return isinstance(fault, Replay)

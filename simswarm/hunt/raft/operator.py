@@ -32,6 +32,7 @@ from simswarm.hunt.raft.kv_state_machine import (
     Done,
 )
 from simswarm.hunt.raft.member_inspector import MemberInspector
+from simswarm.hunt.raft.missed_faults import FaultTracker
 from simswarm.hunt.raft.node import HuntNode, OperatorRequests
 from simswarm.hunt.raft.plan import (
     ANY,
@@ -64,6 +65,7 @@ class Operator:
     _requests: OperatorRequests
     _fired: Counter[str]
     """Number of requests of each kind that had an effect."""
+    _tracker: FaultTracker
     _removed: dict[int, None] = field(default_factory=dict)
     _stopped: bool = False
     _count: int = 0
@@ -146,6 +148,7 @@ class Operator:
     def _on_reply(self, request: Change, until: int, response: object) -> None:
         if isinstance(response, Done):
             self._fired["change"] += 1
+            self._tracker.record_effect(request)
         else:
             self._retry_membership_change(request, until)
 

@@ -395,6 +395,10 @@ class Plan(Value, frozen=True):
     """The limit on simulation steps, which detects infinite loops; 0 selects a default."""
     ops: tuple[str, ...] = ()
     """The operations that clients choose from, uniformly; empty allows all operations."""
+    required: tuple[Fault, ...] = ()
+    """The faults that must have an effect for the run to pass: those of a scenario's events without
+    `may_fail`. A generated plan requires none, because random faults often miss their target.
+    """
 
     @property
     def machines(self) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from simswarm.hunt.raft.missed_faults import FaultTracker
 from simswarm.hunt.raft.plan import ANY, Replay
 from simswarm.swarm.base.effects import Deliver, Effect, Identity, Input, Send, Written
 from simswarm.swarm.base.entropy import Entropy
@@ -30,12 +31,14 @@ class _CopiedMessage(NamedTuple):
     source: str
     boot: int
     send: Send
+    fault: Replay
 
 
 class MessageReplayer:
     """Copies messages while a `Replay` fault is active, and delivers the copies later."""
 
-    def __init__(self, world: World, entropy: Entropy) -> None:
+    def __init__(self, world: World, entropy: Entropy, tracker: FaultTracker) -> None:
+        self._tracker = tracker
         self._world = world
         self._entropy = entropy
         self._copies_left = MAX_COPIES
@@ -76,7 +79,7 @@ class MessageReplayer:
                 continue
             if self._copies_left > 0 and self._entropy.integer(1, 100) <= fault.share:
                 self._copies_left -= 1
-                copy = _CopiedMessage(host.name, host.boot_number, send)
+                copy = _CopiedMessage(host.name, host.boot_number, send, fault)
                 self._world.env.call_in(fault.delay * MILLISECOND, self._deliver_copy, copy)
 
     def _deliver_copy(self, copy: _CopiedMessage) -> None:
@@ -85,6 +88,7 @@ class MessageReplayer:
         if self._copies_left < 0 or target is None or not target.up or copy.send.after > durable:
             return
         self.heard += 1
+        self._tracker.record_effect(copy.fault)
         if (tap := self._world.message_tap) is not None:
             tap.record("net.delivered", copy.source, target.name, copy.send.frame)
         target.deliver_input(Deliver(copy.source, Identity(copy.source), copy.send.frame))

@@ -5,7 +5,8 @@
     end        all registers are read, and the history is checked for linearizability
 
 Verdicts: `passed`; `violated`; `not recoverable` (no violation, but too few disks are left for a
-recovery); `unknown` (the check of the history reached its limit).
+recovery); `unknown` (the check of the history reached its limit); `unchecked` (a required fault had
+no effect, or one of the reasons in `lab/run.py`).
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included.
@@ -28,6 +29,7 @@ from simswarm.check.history import Operation
 from simswarm.check.raft.rules import is_quorum
 from simswarm.hunt.raft.clients import Clients
 from simswarm.hunt.raft.kv_state_machine import decode_kv_response
+from simswarm.hunt.raft.missed_faults import MissedFault
 from simswarm.hunt.raft.nemesis import Nemesis
 from simswarm.hunt.raft.node import HuntNode, MemberBooter, build_members
 from simswarm.hunt.raft.oracles import Oracles
@@ -65,6 +67,7 @@ Two consecutive lost heartbeats can start an election, so leader stability isn't
 profile.
 """
 PASSED, VIOLATED, NOT_RECOVERABLE, UNKNOWN = "passed", "violated", "not recoverable", "unknown"
+UNCHECKED = "unchecked"
 OracleSet = Literal["all", "client"]
 """The checks to run: `all`, or `client` for black-box checks of responses and exceptions only."""
 
@@ -74,11 +77,11 @@ class Outcome:
     """The result of one fuzzing run: its verdict, any invariant violation, and statistics."""
 
     verdict: str
-    """One of `passed`, `violated`, `not recoverable` and `unknown`."""
+    """One of `passed`, `violated`, `not recoverable`, `unknown` and `unchecked`."""
     invariant: str = ""
     """The name of the violated invariant; empty if there was no violation."""
     message: str = ""
-    """A description of the violation; empty if there was none."""
+    """A description of the violation, or the reason why a lab run is unchecked; may be empty."""
     at: int = 0
     """The simulated time of the violation or of the end of the run, in nanoseconds."""
     digest: str = ""
@@ -104,6 +107,8 @@ class Outcome:
     """The packages of a lab program of which all members shared one copy."""
     suspect_variables: frozenset[str] = field(default=frozenset(), compare=False)
     """Shared variables that a lab program may have changed indirectly, such as via `globals()`."""
+    missed_faults: tuple[MissedFault, ...] = ()
+    """The faults that had no effect, each with the reason; empty after a violation."""
 
     @property
     def violated(self) -> bool:
@@ -169,6 +174,9 @@ class Trial:
             verdict = self.run_phases()
         except InvariantViolated as broken:
             verdict, violation = VIOLATED, broken
+        missed = () if verdict == VIOLATED else self.nemesis.tracker.list_missed_faults()
+        if verdict == PASSED and any(miss.fault in self.plan.required for miss in missed):
+            verdict = UNCHECKED
         world = self.world
         return Outcome(
             verdict=verdict,
@@ -180,6 +188,7 @@ class Trial:
             counters=self.collect_counters(),
             records=tuple(world.trace) if keep_trace else (),
             wrong_response=violation.wrong_response,
+            missed_faults=missed,
         )
 
     def run_phases(self) -> str:

@@ -59,7 +59,8 @@ def build_plan_shrinker(
         return (smaller, result) if same_violation else None
 
     return Shrinker(
-        plan,
+        # Once the bug is fixed, the faults of the counterexample may miss their targets.
+        replace(plan, required=()),
         outcome,
         FAULTS,
         (_shorten_fault_phase, Shrinker.remove_items, _simplify_settings, _simplify_faults),

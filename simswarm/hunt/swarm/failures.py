@@ -44,6 +44,8 @@ class Failure(NamedTuple):
     message: str = ""
     at: int | None = None
     """Nanoseconds since the swarm was up; None if unknown."""
+    cause: str = ""
+    """The kind of failure, for an expectation that can fail in several ways."""
 
     def is_same_failure(self, other: Failure) -> bool:
         """Return True if both failures have the same kind and name."""
@@ -74,6 +76,12 @@ class RunOutcome:
         """The start of the final settling phase, or else the end of the run, in nanoseconds."""
         began = self.run and self.run.result.get("outcome", {}).get("settling_began")
         return round(began * 1e9) if began else self.at
+
+    @property
+    def firing_times(self) -> dict[str, int]:
+        """The time at which each event with an id first fired, in nanoseconds."""
+        marks = {} if self.run is None else self.run.result.get("marks", {})
+        return {id: round(at * 1e9) for id, at in marks.items()}
 
     def find_matching_failure(self, failure: Failure) -> Failure:
         """Return this run's failure with the same kind and name, or else `failure` itself."""
@@ -162,7 +170,9 @@ def _collect_failures(run: Run) -> tuple[Failure, ...]:
         if invariant.violations
     ]
     missed = [
-        Failure("expectation", expectation.name, expectation.message, expectation.at)
+        Failure(
+            "expectation", expectation.name, expectation.message, expectation.at, expectation.cause
+        )
         for expectation in run.expectations
         if expectation.verdict == "fail"
     ]

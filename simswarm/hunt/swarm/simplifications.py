@@ -3,7 +3,8 @@
     expect    remove the expectations that hold
     end       end the run at the violation, and remove later events
     windows   extend expectations to the end of the run, so that they need no event
-    events    remove halves, quarters, … and single events, as long as one can be removed
+    events    remove halves, quarters, … and single events, as long as one can be removed;
+              references to their times become fixed times (`anchors.py`)
     the rest  remove every possible key and item of nodes, services, settings and faults; try
               fewer nodes and replicas, round times, crashes that lose nothing
 
@@ -15,7 +16,10 @@ Invariants:
     I3. An expectation that failed still holds without the faults. It may fail for many reasons,
         such as a missing service, and only the faults are wanted. Faults are the drawn ones
         (`fault-3`, `nemesis-2`) if there are any, else all of the file's; these become notes, so
-        that events that refer to them still have their time.
+        that events that refer to them still have their time. If the expectation fails without the
+        faults too, but holds without any events, then all events take the place of the faults.
+    I4. A failure keeps its cause, if the expectation distinguishes causes.
+    I5. No scenario is run twice, so simplifications that undo each other can't form a cycle.
 
 The shrinking loop is in `hunt/shrinker.py`. The passes for managers-only hunts are in
 `hunt/raft/simplifications.py`.
@@ -30,6 +34,7 @@ from operator import attrgetter
 from typing import Any, TypeAlias
 
 from simswarm.hunt.shrinker import BUDGET, Items, Shrinker
+from simswarm.hunt.swarm.anchors import replace_events
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.scenario.grammar.durations import parse_duration_value
@@ -37,7 +42,7 @@ from simswarm.scenario.grammar.moments import AfterEvent, At, AtEnd, Between
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_scenario, format_scenario_data
 from simswarm.scenario.model import Event, Expectation, Scenario
-from simswarm.scenario.model.event import Every, filter_action_keys
+from simswarm.scenario.model.event import ACTIONS, Every, filter_action_keys
 from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_duration
@@ -58,13 +63,20 @@ class FaultFreeControl:
         self._failure = failure
         self._known: dict[str, bool] = {}
         self._drawn_alone = any(is_generated_event(event) for event in scenario.events)
-        self.needs_faults = True
+        self._removed_verbs = FAULTS
+        self.needs_faults = self.passes_without_faults(scenario)
         """True if the failure needs the faults."""
-        if failure.kind == "expectation":
-            self.needs_faults = self.passes_without_faults(scenario)
+        self.is_usable = self.needs_faults
+        """True if the original scenario passes without its faults, or else without any events."""
+        if not self.needs_faults:
+            self._drawn_alone, self._removed_verbs = False, ACTIONS
+            self.is_usable = self.passes_without_faults(scenario)
 
     def passes_without_faults(self, scenario: Scenario) -> bool:
-        """Return True if the originally failing expectation passes once the faults are removed."""
+        """Return True if the originally failing expectation passes once the faults are removed.
+
+        If the failure doesn't need the faults, all events are removed.
+        """
         if self._failure.kind != "expectation":
             return True
         try:
@@ -80,13 +92,14 @@ class FaultFreeControl:
         if self._drawn_alone:
             events = tuple(event for event in scenario.events if not is_generated_event(event))
         else:
-            events = tuple(_replace_fault_with_note(event) for event in scenario.events)
+            events = tuple(
+                _replace_with_note(event) if event.verb in self._removed_verbs else event
+                for event in scenario.events
+            )
         return scenario.model_copy(update={"events": events})
 
 
-def _replace_fault_with_note(event: Event) -> Event:
-    if event.verb not in FAULTS:
-        return event
+def _replace_with_note(event: Event) -> Event:
     data = event.model_dump(exclude_none=True, exclude_defaults=True)
     del data[event.verb]
     data.pop("for", None)
@@ -105,12 +118,20 @@ def build_scenario_shrinker(
 ) -> ScenarioShrinker:
     """Return a shrinker for a failing scenario; `outcome` is the result of its run."""
     assert outcome.failure is not None, "only a failing run can be shrunk"
-    passes = _ShrinkingPasses(outcome.failure, FaultFreeControl(scenario, outcome.failure))
+    control = FaultFreeControl(scenario, outcome.failure)
+    passes = _ShrinkingPasses(outcome.failure, control)
     with_quorum = keeps_quorum(scenario)
-    return Shrinker(
+
+    def put_events(best: Scenario, events: Sequence[Event]) -> Scenario:
+        # Without a control experiment, an expectation could fail merely because the event whose
+        # effect it awaits is gone.
+        fired = shrinker.result.firing_times
+        return replace_events(best, events, fired, moves_expectations=control.is_usable)
+
+    shrinker: ScenarioShrinker = Shrinker(
         scenario.model_copy(update={"expect": _pin_expectation_names(scenario.expect)}),
         outcome,
-        EVENTS,
+        Items(attrgetter("events"), put_events),
         # expectations first: they keep the events that they name, and make the run long
         (
             passes.drop_expectations,
@@ -120,10 +141,31 @@ def build_scenario_shrinker(
             passes.simplify,
         ),
         passes.run_candidate,
-        allowed=lambda smaller: not with_quorum or keeps_quorum(smaller),
+        allowed=lambda smaller: (
+            passes.is_untried(smaller) and (not with_quorum or keeps_quorum(smaller))
+        ),
         budget=budget,
         on_best=on_best,
     )
+    return shrinker
+
+
+def check_which_events_are_required(shrinker: ScenarioShrinker) -> tuple[bool | None, ...]:
+    """Return, for each remaining event, whether removing it makes the failure disappear.
+
+    The answer is None if the scenario is invalid without the event, so that nothing was tested.
+    """
+    events = shrinker.best.events
+    answers: list[bool | None] = []
+    for position in range(len(events)):
+        without = shrinker.items.put(shrinker.best, events[:position] + events[position + 1 :])
+        try:
+            load_locked(format_scenario(without))
+        except SimswarmError:
+            answers.append(None)
+        else:
+            answers.append(shrinker.play(without) is None)
+    return tuple(answers)
 
 
 class _ShrinkingPasses:
@@ -132,17 +174,26 @@ class _ShrinkingPasses:
     def __init__(self, failure: Failure, control: FaultFreeControl) -> None:
         self._failure = failure
         self._control = control
+        self._tried: set[str] = set()
+
+    def is_untried(self, scenario: Scenario) -> bool:
+        """Return True if a scenario hasn't been run yet."""
+        return format_scenario(scenario) not in self._tried
 
     def run_candidate(self, scenario: Scenario) -> tuple[Scenario, RunOutcome] | None:
         """Serialize, reload and run a scenario; return it with its outcome if it still fails."""
+        text = format_scenario(scenario)
+        self._tried.add(text)
         try:
-            reloaded = load_locked(format_scenario(scenario))
+            reloaded = load_locked(text)
             outcome = run_scenario(reloaded)
         except SimswarmError:
             return None
         if not outcome.has_matching_failure(self._failure):
             return None
-        if self._control.needs_faults and not self._control.passes_without_faults(reloaded):
+        if outcome.find_matching_failure(self._failure).cause != self._failure.cause:
+            return None
+        if self._control.is_usable and not self._control.passes_without_faults(reloaded):
             return None
         return reloaded, outcome
 
@@ -211,7 +262,7 @@ class _ShrinkingPasses:
         if scenario.assumed:  # Shrinking changes the counts, so they are no longer assumptions.
             keys = [f"cluster.{role}" for role in counts]
             data["x-assumed"] = [entry for entry in data["x-assumed"] if entry["key"] not in keys]
-        if self._control.needs_faults:
+        if self._control.is_usable:
             return generate_simpler_variants(data)
         return (
             {**data, "events": variant}
@@ -251,13 +302,6 @@ def _pin_expectation_names(expectations: Sequence[Expectation]) -> tuple[Expecta
     )
 
 
-def _copy_scenario_with_events(scenario: Scenario, events: Sequence[Event]) -> Scenario:
-    return scenario.model_copy(update={"events": tuple(events)})
-
-
-EVENTS: Items[Scenario] = Items(attrgetter("events"), _copy_scenario_with_events)
-
-
 def _select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
     """Return the events that may have fired by the given time.
 
@@ -286,6 +330,8 @@ _REQUIRED_KEYS = (
 """Keys that are never left out."""
 _SIMPLER = {"leader": ("m1",), "disk": ("nothing", "unsynced"), "unsynced": ("nothing",)}
 """Simpler values for targets and for `lose`."""
+_SIMPLEST = {"network": {"profile": "perfect"}, "profile": "perfect", "lose": "nothing"}
+"""Values that are simpler than their key's default, so that the key is not left out."""
 
 
 def generate_simpler_variants(part: Any, key: str = "") -> Iterator[Any]:
@@ -298,12 +344,12 @@ def generate_simpler_variants(part: Any, key: str = "") -> Iterator[Any]:
                     for variant in generate_simpler_variants(part[name], name)
                 )
         case dict():
-            if key == "cluster" and part.get("network") != "perfect":
-                yield {**part, "network": "perfect"}
+            if key == "cluster" and part.get("network") != _SIMPLEST["network"]:
+                yield {**part, "network": _SIMPLEST["network"]}
             if key == "crash" and "lose" not in part:
                 yield {**part, "lose": "nothing"}
             for name in part:
-                if name not in _REQUIRED_KEYS:
+                if name not in _REQUIRED_KEYS and (name, part[name]) not in _SIMPLEST.items():
                     yield {other: value for other, value in part.items() if other != name}
             for name, value in part.items():
                 if name != "expect":

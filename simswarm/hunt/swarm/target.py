@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import re
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -21,7 +22,11 @@ from simswarm.hunt.raft.run import Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.hunt.swarm.moments import draw_targeted_faults
 from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
-from simswarm.hunt.swarm.simplifications import build_scenario_shrinker, is_generated_event
+from simswarm.hunt.swarm.simplifications import (
+    build_scenario_shrinker,
+    check_which_events_are_required,
+    is_generated_event,
+)
 from simswarm.hunt.swarm.states import ALL_STATES, FAULT_STATES
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
@@ -214,15 +219,26 @@ def shrink_scenario(
     shrinker = build_scenario_shrinker(scenario, outcome, on_best=on_best)
     shrinker.deadline = time.monotonic() + seconds
     small = shrinker.shrink()
-    is_unfinished = shrinker.is_past_deadline
-    necessary = () if is_unfinished else shrinker.check_which_items_are_required()
+    limit = shrinker.reached_limit
+    necessary = () if limit == "time" else check_which_events_are_required(shrinker)
     failure = shrinker.result.find_matching_failure(outcome.failure)
     counterexample = build_counterexample(
         small.seed, small, shrinker.result, len(scenario.events), failure
     )
+    original = outcome.failure.message
+    is_reworded = _mask_details(original) != _mask_details(failure.message)
     return dataclasses.replace(
-        counterexample, necessary=necessary, runs=shrinker.runs, is_unfinished=is_unfinished
+        counterexample,
+        necessary=necessary,
+        runs=shrinker.runs,
+        reached_limit=limit,
+        original_message=original if is_reworded else None,
     )
+
+
+def _mask_details(message: str) -> str:
+    """Return a message without its numbers and default node names, which shrinking changes."""
+    return re.sub(r"(\b[mw]|-)?[0-9]+(\.[0-9]+)?", "#", message)
 
 
 def _mark_failed_events(scenario: Scenario, outcome: RunOutcome) -> Scenario:

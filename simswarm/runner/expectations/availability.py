@@ -321,6 +321,8 @@ class AvailabilityChecker(AlwaysChecker):
                 return replace(outcome, waited=self.measured)
         if self.verdict == "undecided" or self.measured is not None or not self._latencies:
             return outcome
+        if self.partial or self.is_overruled:
+            return outcome  # The percentile of the whole window may be lower, or is meaningless.
         return replace(
             outcome, waited=max(flow.flow.timeout for flow in self._evaluated_flows) / 1e9
         )

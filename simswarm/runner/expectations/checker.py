@@ -9,6 +9,7 @@ an expectation that isn't met in time is undecided, since no protocol could meet
 Invariants:
     I1. A verdict is given once; `measured` and `margin` may be filled in later. At the end of the
         run it may be overruled, if a premise of the expectation didn't hold (`monitor.py`).
+        Only `leader_elected` withdraws a verdict earlier, if the new leader steps down at once.
     I2. A checker whose start event never fired decides `undecided`, never `pass`.
     I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
         was exceeded in that part is still a failure.
@@ -64,6 +65,8 @@ class ExpectationResult(Value, frozen=True):
     """A lower bound in seconds for a time that was still unknown when the run ended."""
     partial: bool = False
     """True if the run ended early, so `measured` and `margin` cover only part of the window."""
+    cause: str = ""
+    """The kind of failure, if the expectation can fail in several ways. Shrinking preserves it."""
 
 
 class ExpectationChecker:
@@ -74,6 +77,8 @@ class ExpectationChecker:
     measured: Measured = None
     margin: float | None = None
     message = ""
+    cause = ""
+    """The kind of failure, without times or node names; see `ExpectationResult.cause`."""
     reported = False
     """True if the verdict has been written to the trace."""
     possible_cause = ""
@@ -185,6 +190,7 @@ class ExpectationChecker:
             self.expectation.line,
             seen_by=getattr(self.check, "seen_by", SEEN_BY.get(kind, "")),
             partial=self.partial,
+            cause="overruled" if self.is_overruled else self.cause,
         )
 
 
@@ -276,11 +282,20 @@ class EventuallyChecker(ExpectationChecker):
         outcome, start = super().outcome(), self.start
         if self.measured is not None or start is None or self.is_overruled:
             return outcome
+        if not self.has_lower_bound():
+            return outcome
         end = self.view.event_times.end or self.view.now
         if self.verdict == "undecided" and self.at is not None:
             end = self.at
         # A state that was reached within the last `stable_for` couldn't be confirmed any more.
-        return replace(outcome, waited=max(0, end - self.stable_for - start) / 1e9)
+        waited = max(0, end - self.stable_for - start)
+        if self.partial and waited == 0:
+            return outcome  # A longer run may find that the condition was true from the start.
+        return replace(outcome, waited=waited / 1e9)
+
+    def has_lower_bound(self) -> bool:
+        """Return True if a longer run can't measure less than the time that has passed so far."""
+        return True
 
     def is_late(self, now: Instant) -> bool:
         """Return True if `now` is strictly after the deadline."""

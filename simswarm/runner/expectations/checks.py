@@ -19,19 +19,20 @@ from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     EventuallyChecker,
     ExpectationChecker,
+    ExpectationResult,
     seconds,
 )
 from simswarm.runner.expectations.converged import ConvergedChecker
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.state.gossip_tables import describe_first_difference
-from simswarm.runner.state.ground_truth import runs_image
+from simswarm.runner.state.ground_truth import LeaderChange, runs_image
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables, format_update_state
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
-from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.values import label
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import normalize_image_reference
 from simswarm.swarm.model.specs import Availability
@@ -323,18 +324,66 @@ class BecomesTrueChecker(EventuallyChecker):
 # ── the others ───────────────────────────────────────────────────────────────────────────────
 
 
+MIN_LEADERSHIP = SECOND
+"""The time for which a leader must not step down for its election to count: one heartbeat interval.
+
+Without pre-vote, a manager that was isolated has a higher term, and deposes a new leader with its
+first response. The criterion is a time, because commits aren't observable on Docker's own swarm.
+"""
+
+
+def _is_brief(change: LeaderChange) -> bool:
+    return change.led_for is not None and change.led_for < MIN_LEADERSHIP
+
+
 class LeaderElectedChecker(EventuallyChecker):
     """Checks that a manager wins an election by a deadline.
 
-    The first election after the start counts. It also passes if no election was needed, because at
-    the deadline a leader is up and reaches a quorum.
+    The first election after the start counts, unless its winner steps down within `MIN_LEADERSHIP`.
+    It also passes if no election was needed, because at the deadline a leader is up and reaches a
+    quorum.
     """
 
-    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
+    _counted_at: Instant | None = None
+    """The time of the election that counts, as far as is known."""
+    _message_before = ""
 
-        change = self.view.truth.find_leader_change_since(start)
+    def _list_elections(self) -> list[LeaderChange]:
+        return [] if self.start is None else self.view.truth.list_leader_changes_since(self.start)
+
+    def observe(self, now: Instant) -> None:
+        """Withdraw an election whose winner has stepped down at once, and await the next one.
+
+        Waiting for `MIN_LEADERSHIP` before every verdict would leave short runs undecided.
+        """
+        if self._counted_at is not None and any(
+            change.at == self._counted_at and _is_brief(change) for change in self._list_elections()
+        ):
+            if self.at == self._counted_at:
+                self.verdict = self.at = None
+                self.reported = False
+            self.measured = self.margin = self._counted_at = None
+            self.message = self._message_before
+        super().observe(now)
+
+    def outcome(self) -> ExpectationResult:
+        """Return the result, and mention the first election that didn't count."""
+        outcome = super().outcome()
+        first = next(iter(self._list_elections()), None)
+        if first is None or not _is_brief(first) or self.is_overruled:
+            return outcome
+        remark = (
+            f"{first.leader} won term {first.term} at {seconds(first.at)}, "
+            f"but stepped down after {(first.led_for or 0) / MILLISECOND:.1f} ms"
+        )
+        return replace(outcome, message=f"{outcome.message}; {remark}")
+
+    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
+        """Find the first election whose winner hasn't stepped down at once."""
+        change = next((change for change in self._list_elections() if not _is_brief(change)), None)
         if change is None:
             return None
+        self._counted_at, self._message_before = change.at, self.message
         return change.at, f"{change.leader} leads term {change.term}, "
 
     def describe_failure(self) -> str:
@@ -345,12 +394,22 @@ class LeaderElectedChecker(EventuallyChecker):
         """Return True while the swarm needs a leader and the election is still awaited."""
         return super().is_measuring() and not self.view.has_working_leader()
 
+    def has_lower_bound(self) -> bool:
+        """Return True if an election is certainly needed; otherwise the time may turn out to be 0.
+
+        Until the deadline, a leader that has lost its quorum may regain it without an election.
+        """
+        if self.verdict == "pass":
+            return False
+        has_missed_deadline = self.deadline is not None and not self.partial
+        return has_missed_deadline or not self.view.truth.leader
+
     def on_deadline_missed(self, now: Instant) -> None:
         """Pass if no election was needed."""
         if self.view.has_working_leader():
-            self.decide(
-                "pass", now, f"no election was needed; {self.view.truth.leader} is the leader"
-            )
+            since, leader = seconds(self.start or 0), self.view.truth.leader
+            message = f"no election was needed after {since}; {leader} is the leader"
+            self.decide("pass", now, message)
         else:
             super().on_deadline_missed(now)
 
@@ -363,6 +422,25 @@ class UpdateStateChecker(EventuallyChecker):
 
     False means that the check hasn't been evaluated yet.
     """
+
+    _last_state = ""
+    _cleared: tuple[str, Instant] | None = None
+    """The last update state that a change to the service has cleared, and when."""
+
+    def observe(self, now: Instant) -> None:
+        """Also track whether the update status is cleared, as every change to a service does."""
+        state, _ = self._get_update_state()
+        if state or self.check.service not in self.view.committed.services_by_name:
+            self._cleared = None
+        elif self._last_state:
+            self._cleared = self._last_state, now
+        self._last_state = state
+        super().observe(now)
+
+    def on_deadline_missed(self, now: Instant) -> None:
+        """Record the state that was found instead as the cause of the failure."""
+        self.cause = "cleared" if self._cleared else self._last_state or "no update"
+        super().on_deadline_missed(now)
 
     def _get_update_state(self) -> tuple[str, Instant | None]:
         """Return the state of the service's update, and when the update started."""
@@ -381,6 +459,12 @@ class UpdateStateChecker(EventuallyChecker):
 
     def describe_failure(self) -> str:
         """Return the current and the expected update state."""
+        if self._cleared is not None:
+            state, at = self._cleared
+            return (
+                f"a change to {self.check.service} at {seconds(at)} cleared the update status "
+                f"'{state}', as in Docker: no status instead of {self.check.state}"
+            )
         return f"{self._get_update_state()[0] or 'no update'} instead of {self.check.state}"
 
 

@@ -10,6 +10,8 @@ The warnings about data left behind, which every run gets, come from `report/lef
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from simswarm.runner.expectations.checker import AlwaysChecker, seconds
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.data_use import Storage, Writer
@@ -19,6 +21,13 @@ from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Task, TaskState
+
+
+class _MissingData(NamedTuple):
+    """The reason why a task starts without its data, and a description with the details."""
+
+    cause: str
+    description: str
 
 
 def _is_unschedulable(task: Task) -> bool:
@@ -50,6 +59,7 @@ class DataKeptChecker(AlwaysChecker):
         """The assumption that a pass makes about the first replacement with another image."""
         self.losses: list[str] = []
         """A description of each start without data, and of each lost disk."""
+        self._first_loss_cause = ""
         self._conflicts: dict[tuple[str, str], str] = {}
         """A description of each pair of tasks that have used one directory at the same time."""
         self.rivals: set[str] = set()
@@ -98,30 +108,42 @@ class DataKeptChecker(AlwaysChecker):
             if before.image != writer.image and not self._image_change:
                 self._image_change = f"{writer.image} can read the files of {before.image}"
         else:
-            missing_data = self._describe_missing_volume(writer) if task.slot else ""
+            missing_data = self._describe_missing_volume(writer) if task.slot else None
         if missing_data and not self._has_no_state:
-            self.losses.append(f"{slot} started on {writer.node} at {seconds(now)} {missing_data}")
+            started = f"{slot} started on {writer.node} at {seconds(now)}"
+            self._add_loss(missing_data.cause, f"{started} {missing_data.description}")
 
-    def _describe_missing_data(self, before: Writer, writer: Writer) -> str:
-        """Describe the predecessor's data that a task is missing, or return an empty string."""
+    def _add_loss(self, cause: str, description: str) -> None:
+        self._first_loss_cause = self._first_loss_cause or cause
+        self.losses.append(description)
+
+    def _describe_missing_data(self, before: Writer, writer: Writer) -> _MissingData | None:
+        """Describe the predecessor's data that a task is missing, if there is any."""
         if before.is_in_memory:
-            return "without its predecessor's data: the command turns persistence off"
+            description = "without its predecessor's data: the command turns persistence off"
+            return _MissingData("no persistence", description)
         if not before.has_mounts or not before.storage:
             lack = "no volume for its data" if before.has_mounts else "no volume"
-            return f"without its predecessor's files: {self.check.service} had {lack}"
+            description = f"without its predecessor's files: {self.check.service} had {lack}"
+            return _MissingData(lack, description)
         for storage in before.storage:
             if any(map(storage.has_same_files, writer.storage)):
                 continue
             location = storage.directory.location
             if location.kind == "unmounted":
-                return f"without its data in {location.name}, which is on none of its volumes"
+                description = (
+                    f"without its data in {location.name}, which is on none of its volumes"
+                )
+                return _MissingData("outside the volumes", description)
             if self._is_destroyed(storage):
-                return f"without {location}, which was lost with the disk of {storage.node}"
+                description = f"without {location}, which was lost with the disk of {storage.node}"
+                return _MissingData("lost disk", description)
             where = f" on {storage.node}" if storage.node else ""
-            return f"without {location} that its predecessor wrote to{where}"
-        return ""
+            description = f"without {location} that its predecessor wrote to{where}"
+            return _MissingData("left behind", description)
+        return None
 
-    def _describe_missing_volume(self, writer: Writer) -> str:
+    def _describe_missing_volume(self, writer: Writer) -> _MissingData | None:
         """Describe a pre-existing volume that a slot's first task is missing, if there is one."""
         for name, nodes in self.view.truth.existing_volumes.items():
             uses_it = any(
@@ -129,8 +151,9 @@ class DataKeptChecker(AlwaysChecker):
                 for storage in writer.storage
             )
             if uses_it and writer.node not in nodes:
-                return f"without the volume {name}, whose data is on {', '.join(nodes)}"
-        return ""
+                description = f"without the volume {name}, whose data is on {', '.join(nodes)}"
+                return _MissingData("existing volume elsewhere", description)
+        return None
 
     def _is_destroyed(self, storage: Storage) -> bool:
         return bool(storage.node) and self.view.truth.disk_lost_at.get(storage.node) != storage.disk
@@ -199,8 +222,8 @@ class DataKeptChecker(AlwaysChecker):
             gone = next(filter(self._is_destroyed, writer.storage), None)
             if gone is not None and self.is_open(at := self.view.truth.disk_lost_at[gone.node]):
                 lost = gone.directory.location
-                self.losses.append(
-                    f"{slot} lost {lost} with the disk of {gone.node} at {seconds(at)}"
+                self._add_loss(
+                    "lost disk", f"{slot} lost {lost} with the disk of {gone.node} at {seconds(at)}"
                 )
         super().finish(now)
 
@@ -243,6 +266,7 @@ class DataKeptChecker(AlwaysChecker):
         if failures:
             more = f" (and {len(failures) - 1} more)" if len(failures) > 1 else ""
             self.message = failures[0] + more
+            self.cause = "two writers" if self._conflicts else self._first_loss_cause
         elif self._has_no_state:
             self.message = f"{self.check.service} has no data to keep (state: none)"
         elif self._replaced:

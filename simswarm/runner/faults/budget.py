@@ -212,6 +212,7 @@ class _OutageFinder:
                 | actions.Docker()
                 | actions.Call()
                 | actions.Request()
+                | actions.BindPorts()
                 | actions.Restart()
                 | actions.Resume()
                 | actions.Slow()

@@ -63,6 +63,7 @@ def compute_overall_verdict(
 def serialize_expectation(outcome: ExpectationResult) -> Json:
     """Return an expectation's result as JSON; omit `seen_by`, `waited` and `partial` if unset."""
     entry: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
+    del entry["cause"]  # The message describes it.
     if not outcome.seen_by:
         del entry["seen_by"]
     if outcome.waited is None:

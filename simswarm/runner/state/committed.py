@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
@@ -181,6 +182,10 @@ class CommittedState:
     """Task id → the task's timestamps."""
     cluster: Cluster | None = None
     """The cluster object."""
+    foreign_constraints: dict[tuple[str, str], None] = field(default_factory=dict)
+    """Each service and constraint so far that has named an IP address or an unknown node ID."""
+    _node_ids: set[str] = field(default_factory=set)
+    """The IDs of all nodes so far, including removed nodes."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     images: dict[str, None] = field(default_factory=dict)
@@ -306,8 +311,13 @@ class CommittedState:
                 self._update_service_counters(facts, task, 1)
         self.services_by_name[service.spec.name] = facts
         self.images[service.spec.task.container.image] = None
+        for text in service.spec.task.placement.constraints:
+            key, _, value = split_constraint(text)
+            if key == "node.ip" or (key == "node.id" and value.lower() not in self._node_ids):
+                self.foreign_constraints[service.spec.name, text] = None
 
     def _on_node(self, node: Node, *, deleted: bool) -> None:
+        self._node_ids.add(node.id)
         known = self.nodes.get(node.id)
         facts = known or NodeFacts(node)
         if known is not None:

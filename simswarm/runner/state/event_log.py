@@ -66,6 +66,10 @@ class Firing:
     """For an action with a delayed effect, a callback that explains why the effect is still
     pending. It returns an empty string once the effect has occurred.
     """
+    unobserved: Callable[[], str] | None = None
+    """Like `pending`, but it counts only at the end of a run: a client of a served swarm can
+    observe the action without any effect on the nodes.
+    """
     fault_began: Instant | None = None
     """The time at which the action injected a fault; None if the action is no fault."""
 
@@ -75,6 +79,14 @@ class Firing:
 
     def _explain_missing_effect(self) -> str:
         return self.missed or (self.pending() if self.pending else "")
+
+    def _explain_unobserved_effect(self) -> str:
+        return self.unobserved() if self.unobserved else ""
+
+    @property
+    def has_taken_effect(self) -> bool:
+        """True if nothing is missing or pending so far."""
+        return self.find_failure() is None and not self._explain_unobserved_effect()
 
     def start_command(self, text: str) -> Command:
         """Register a docker command that must succeed for the event to take effect."""
@@ -90,6 +102,8 @@ class Firing:
             return "target", missed
         if end is not None and self.fault_began is not None and self.fault_began >= end:
             return "trigger", "fired only when the run ended, so its effect was never observed"
+        if end is not None and (unobserved := self._explain_unobserved_effect()):
+            return "target", unobserved
         for command in self.commands:
             if command.error is None:
                 return "command", f"'{command.text}' had not finished when the run ended"
@@ -106,10 +120,10 @@ class EventLog:
 
     def add(self, number: int, event: Event, firing: Firing) -> None:
         """Record one execution of an event. Its docker commands may still be running."""
-        if event.every is None and firing.fault_began is None and firing.find_failure() is None:
+        if event.every is None and firing.fault_began is None and firing.has_taken_effect:
             return  # a served swarm can get millions of events
         _, firings = self._firings.setdefault(number, (event, []))
-        if not firings or firings[-1].find_failure() is not None:
+        if not firings or not firings[-1].has_taken_effect:
             firings.append(firing)
 
     def find_failures(self, end: Instant | None) -> Iterator[FailedEvent]:

@@ -67,6 +67,8 @@ class LeaderChange(NamedTuple):
     at: Instant
     leader: str
     term: int
+    led_for: Duration | None = None
+    """The time after which the leader stepped down; None if it hasn't."""
 
 
 @dataclass(slots=True, eq=False)
@@ -195,9 +197,9 @@ class GroundTruth:
         ]
         self.started_last = {image: at - delay for image, at in self.started_last.items()}
 
-    def find_leader_change_since(self, instant: Instant) -> LeaderChange | None:
-        """Return the first Raft leader change at or after the given time, or None."""
-        return next((change for change in self.leader_changes if change.at >= instant), None)
+    def list_leader_changes_since(self, instant: Instant) -> list[LeaderChange]:
+        """Return the Raft leader changes at or after the given time, in chronological order."""
+        return [change for change in self.leader_changes if change.at >= instant]
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a trace record; ignore irrelevant kinds."""
@@ -369,6 +371,9 @@ class GroundTruth:
 
     def _on_raft_role_change(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))
+        previous = self.roles.get(record.node)
+        if previous is not None and previous[0] == "leader" and role != "leader":
+            self._record_step_down(record.node, previous[1], record.t)
         self.roles[record.node] = (role, term)
         self.term = max(self.term, term)
         if role != "leader":
@@ -377,6 +382,11 @@ class GroundTruth:
         leaders = self._leaders.setdefault(term, {})
         leaders[record.node] = None
         self.max_leaders_per_term = max(self.max_leaders_per_term, len(leaders))
+
+    def _record_step_down(self, leader: str, term: int, at: Instant) -> None:
+        for position, change in enumerate(self.leader_changes):
+            if (change.leader, change.term, change.led_for) == (leader, term, None):
+                self.leader_changes[position] = change._replace(led_for=at - change.at)
 
     def _on_raft_membership_change(self, record: TraceRecord) -> None:
         """Add a member to the Raft group, or remove one."""

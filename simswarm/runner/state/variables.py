@@ -21,6 +21,7 @@ from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import count_false_tombstones, describe_first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.model.image_names import normalize_image_reference
 from simswarm.swarm.model.objects import Task, TaskState, UpdateState, UpdateStatus
 
@@ -156,6 +157,13 @@ def _count_tasks_by_image(view: ClusterView, service: ServiceFacts) -> dict[str,
     return counts
 
 
+def _get_secrets_by_file(view: ClusterView, service: ServiceFacts) -> dict[str, str]:
+    return {
+        (secret.file or secret.name).removeprefix(SECRETS_DIRECTORY): secret.name
+        for secret in service.service.spec.task.container.secrets
+    }
+
+
 _SERVICE: dict[str, Compute] = {
     "running": lambda view, service: service.running,
     "healthy": lambda view, service: view.truth.healthy.get(service.name, 0),
@@ -175,6 +183,7 @@ _SERVICE: dict[str, Compute] = {
     "digest": lambda view, service: _get_service_image(service).partition("@")[2],
     "versions": lambda view, service: view.truth.count_versions(service.name),
     "images": _count_tasks_by_image,
+    "secrets": _get_secrets_by_file,
     "max_per_zone": _count_max_tasks_per_zone,
     "min_per_zone": _count_min_tasks_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),

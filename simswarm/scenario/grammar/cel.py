@@ -152,9 +152,9 @@ class Condition:
         if len(source) > MAX_LENGTH:
             raise invalid("E140", f"a condition may have at most {MAX_LENGTH} characters")
         _check_syntax(source)
-        tokens = [token for token in _tokenize(source) if token.kind != "space"]
+        self.tokens = tuple(token for token in _tokenize(source) if token.kind != "space")
         self._leaves: list[_LeafExpression] = []
-        self._holds = self._compile_predicate(tokens)
+        self._holds = self._compile_predicate(self.tokens)
         self.paths = tuple(path for leaf in self._leaves for path in leaf.paths)
 
     def __eq__(self, other: object) -> bool:

@@ -47,9 +47,11 @@ SERVICE: dict[str, Variable] = {
     "failed_requests": Variable(0, "requests of `traffic` that have failed so far"),
     "broken_connections": Variable(0, "persistent connections of `traffic` broken so far"),
 }
-"""The variables under `services.NAME`. In addition, `images.IMAGE` counts running tasks by image.
+"""The variables under `services.NAME`. In addition, `images.IMAGE` counts running tasks by image,
+and `secrets.FILE` names the secret that the current spec provides as that file.
 """
 IMAGES = "images"
+SECRETS = "secrets"
 
 TASK: dict[str, Variable] = {
     "state": Variable("running", "the task's state, according to the managers"),

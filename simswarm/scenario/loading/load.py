@@ -65,11 +65,13 @@ from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.secrets_configs import Files
+from simswarm.scenario.shipped import find_scenario, list_shipped_scenarios
 from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import (
     NamedFiles,
     SearchPaths,
     UnreadableFileError,
+    is_text,
     read_text,
     redact_unrecognized_file_errors,
 )
@@ -132,9 +134,10 @@ def load_scenario(
     """Load and validate a scenario, together with the stack files that it refers to.
 
     Args:
-        source: The path of a scenario file, or its YAML text. A string is treated as YAML if it
-            contains a newline or a colon followed by a space. Paths in the scenario are relative to
-            its file, or to the current directory for YAML text.
+        source: The path of a scenario file, the name of a built-in scenario such as
+            `"leader-crash"`, or YAML text. A string is treated as YAML if it contains a newline or
+            a colon followed by a space. Paths in the scenario are relative to its file, or to the
+            current directory for YAML text.
         set: Values that override those in the file, keyed by path as for `--set`, such as
             `{"cluster.managers": 5}`.
         runnable: If True, also refuse valid features that simswarm can't run yet.
@@ -155,6 +158,8 @@ def load_scenario(
         >>> scenario.events[0].verb
         'crash'
     """
+    if not is_text(source) and str(source) in list_shipped_scenarios():
+        source = find_scenario(str(source))
     return require_valid(*read_scenario(source, set or {}), runnable=runnable).scenario
 
 

@@ -70,7 +70,7 @@ def _find_names_in_model(part: object) -> Iterator[tuple[NameKind, str]]:
             yield from _find_names_in_model(among)
         case actions.Scale():
             yield from (("service", name) for name in part.services)
-        case actions.Call(node=name):
+        case actions.Call(node=name) | actions.BindPorts(node=name):
             yield "node", name
         case actions.Request(node=node, source=source):
             yield from (("node", name) for name in (node, source) if name is not None)

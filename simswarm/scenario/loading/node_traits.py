@@ -138,7 +138,7 @@ def rewrite_machine_constraint(text: str) -> str:
     if any(count_nodes_for_hostname(constraint, role) for role in NODE_COUNTS):
         return text
     is_met = any(node_matches([constraint], node) for node in build_scheduler_nodes(Cluster()))
-    if is_met and constraint.subject is not Subject.ID:
+    if is_met and constraint.subject not in (Subject.ID, Subject.IP):
         return text
     return f"node.labels.{text.lstrip()}"
 

@@ -78,6 +78,7 @@ def lint_placement(reading: Reading) -> Iterator[Problem]:
     changed = [copy_node_with_traits(node, final.get(node.name, ())) for node in nodes]
     placed = []
     for stack, spec, constraints in known:
+        yield from _lint_exclusions(stack, spec, constraints)
         if not any(node_matches(constraints, node) for node in nodes):
             yield from _lint_constraints(scenario, stack, spec, constraints, nodes, traits)
         if fitting := [node for node in changed if node_matches(constraints, node)]:
@@ -88,6 +89,19 @@ def lint_placement(reading: Reading) -> Iterator[Problem]:
 
 
 # ── constraints ──────────────────────────────────────────────────────────────────────────────
+
+
+def _lint_exclusions(
+    stack: LoadedStack, spec: ServiceSpec, constraints: Sequence[Constraint]
+) -> Iterator[Problem]:
+    """Yield a warning for each constraint that excludes a node by its ID or IP address."""
+    path = stack.path(spec.name, "deploy", "placement", "constraints")
+    for index, constraint in enumerate(constraints):
+        if not constraint.equal and constraint.subject in (Subject.ID, Subject.IP):
+            text = spec.task.placement.constraints[index]
+            message = f"the constraint '{text}' excludes no simulated node"
+            hint = _suggest_constraint_fix(text, constraint, nodes=(), remedy="")
+            yield stack.document.problem("W205", message, (*path, index), hint)
 
 
 def _lint_constraints(

@@ -39,6 +39,7 @@ from simswarm.scenario.grammar.moments import (
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.inference import find_flow_targets, infer_applications
 from simswarm.scenario.loading.applications import find_application_errors
+from simswarm.scenario.loading.condition_values import find_impossible_values
 from simswarm.scenario.loading.copy import find_copied_swarm_errors
 from simswarm.scenario.loading.names import NameKind, find_used_names
 from simswarm.scenario.loading.networks import find_topology_errors
@@ -64,6 +65,7 @@ _OWNERS = {
 }
 _ANY_KEY: dict[str, object] = {
     variables.IMAGES: 0,
+    variables.SECRETS: "",
     variables.RESOLVES: ["10.0.1.2"],
 }
 """Map-valued variables that accept any key, each with an example value."""
@@ -137,7 +139,10 @@ def _build_sample_snapshot(scenario: Scenario, names: Names) -> dict[str, Any]:
     of_node = {**node, variables.LAST_COMMAND: command, variables.RESOLVES: {}}
     of_flow = {**flow, variables.ERRORS: dict.fromkeys(ERRORS, 0)}
     return {
-        "services": {name: {**service, variables.IMAGES: {}} for name in names.services},
+        "services": {
+            name: {**service, variables.IMAGES: {}, variables.SECRETS: {}}
+            for name in names.services
+        },
         "tasks": {f"{name}.1": task for name in names.services},
         "nodes": dict.fromkeys(names.nodes, of_node),
         "flows": dict.fromkeys(list_flow_names(scenario.traffic), of_flow),
@@ -378,7 +383,7 @@ class _ReferenceChecker:
     # ── conditions ───────────────────────────────────────────────────────────────────────────
 
     def check_condition(self, condition: Condition, path: Path) -> None:
-        """Report the unknown names in a condition or, if there are none, its type mismatches."""
+        """Report the unknown names in a condition or, if there are none, its other mistakes."""
         unknown = False
         for variable in condition.paths:
             mistake = self._find_unknown_segment(variable)
@@ -391,6 +396,9 @@ class _ReferenceChecker:
             self._report_problem("E141", message, place, hint)
         if unknown or self._reading.is_incomplete:
             return
+        for literal, message, hint in find_impossible_values(condition, self._names.nodes):
+            place = self._reading.document.within(path, literal.offset, len(literal.text))
+            self._report_problem("E144", message, place, hint)
         try:
             condition.check(self._sample)
         except PydanticCustomError as error:

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from simswarm.docker.compose.model import Config
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
 from simswarm.scenario import proxies
@@ -21,7 +20,7 @@ from simswarm.scenario.traefik.backends import (
     PORT_LABEL_HINT,
     Discovered,
     Ignored,
-    has_port_label,
+    lacks_port_label,
     list_unknown_labels,
     select_traefik_labels,
 )
@@ -32,7 +31,6 @@ from simswarm.swarm.model.specs import NodeRole
 
 _LABELS = ("deploy", "labels")
 _UNKNOWN_ENDPOINT = "Traefik's endpoint names '{}', which is no known service, alias or node"
-_VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
 
 
 class TraefikMistake(NamedTuple):
@@ -59,9 +57,7 @@ def lint_traefik(stacks: Sequence[LoadedStack], scenario: Scenario | None) -> It
     if any(stack.has_errors for stack in stacks):
         return
     services = Services(scenario or Stack("", {}, stacks[0].config, stacks[0].services))
-    # A stack file is deployed with a prefix, even if a scenario runs it without one.
-    files = [stack.config for stack in stacks if not stack.base]
-    for finding in list_traefik_mistakes(services, scenario, files):
+    for finding in list_traefik_mistakes(services, scenario):
         config, key = finding.service.origin or (None, "")
         for stack in stacks:
             if stack.config == config:
@@ -86,14 +82,13 @@ def list_routing_warnings(stacks: Sequence[LoadedStack], scenario: Scenario) -> 
 
 
 def list_traefik_mistakes(
-    services: Services, scenario: Scenario | None, files: Sequence[Config] = ()
+    services: Services, scenario: Scenario | None
 ) -> Iterator[TraefikMistake]:
     """Yield the mistakes of each Traefik and its backends.
 
     Args:
         services: The services of all stacks.
         scenario: The scenario, or None if a stack file is checked alone.
-        files: The stack files whose networks get a prefix when they are deployed.
     """
     instances = []
     candidates = [
@@ -114,11 +109,10 @@ def list_traefik_mistakes(
     if not candidates:
         instances = [_Traefik(None, Polling(POLL_INTERVAL, None, "managers", None, Provider()))]
     for service in services:
-        is_in_file = service.origin is not None and service.origin[0] in files
         results = [
             [
-                *_check_backend(service, traefik, services, is_in_file=is_in_file),
-                *_check_labels(service, traefik.polling, needs_port=scenario is None),
+                *_check_backend(service, traefik, services),
+                *_check_labels(service, traefik.polling),
             ]
             for traefik in instances
             if not _is_left_out(service, traefik)
@@ -173,18 +167,17 @@ def _check_endpoint(
         yield TraefikMistake("W242", traefik, ("command",), message, hint)
 
 
-def describe_misspelled_endpoint(
-    poller: Poller, services: Services, scenario: Scenario
-) -> str | None:
-    """Describe an endpoint of Traefik that doesn't exist, but resembles a socket proxy's name."""
+def describe_unknown_endpoint(poller: Poller, services: Services, scenario: Scenario) -> str | None:
+    """Describe an endpoint of Traefik whose host is a plain name that nothing declares."""
     if poller.written.asks is not None:
         return None
     known = _list_known_hosts(services, scenario)
     for spec in poller.service.versions:
         host = _find_unknown_endpoint(poller.service, poller.configure(spec), services, known)
-        if host is not None and (hint := did_you_mean(host, sorted(services.socket_proxies))):
+        if host is not None:
+            hint = did_you_mean(host, sorted(services.socket_proxies)) or "check its spelling."
             key = f"applications.{poller.service.name}.resolve.asks"
-            advice = f"If the host is a manager, set {key} to managers"
+            advice = f"If the host reaches a manager, set {key} to managers"
             return f"{_UNKNOWN_ENDPOINT.format(host)}; {hint} {advice}"
     return None
 
@@ -257,7 +250,7 @@ def _is_left_out(service: KnownService, traefik: _Traefik) -> bool:
 
 
 def _check_backend(
-    service: KnownService, traefik: _Traefik, services: Services, *, is_in_file: bool
+    service: KnownService, traefik: _Traefik, services: Services
 ) -> Iterator[TraefikMistake]:
     backend = traefik.polling.classify(service.spec)
     on_container = select_traefik_labels(service.spec.task.container.labels)
@@ -272,12 +265,10 @@ def _check_backend(
         message = f"Traefik ignores '{service.name}': {backend.reason}"
         yield TraefikMistake("W243", service, _LABELS, message, backend.hint, traefik.service)
     elif isinstance(backend, Discovered):
-        yield from _check_networks(service, backend, traefik, services, is_in_file=is_in_file)
+        yield from _check_networks(service, backend, traefik, services)
 
 
-def _check_labels(
-    service: KnownService, polling: Polling, *, needs_port: bool
-) -> Iterator[TraefikMistake]:
+def _check_labels(service: KnownService, polling: Polling) -> Iterator[TraefikMistake]:
     name, spec = service.name, service.spec
     if not isinstance(polling.classify(spec), Discovered):
         return
@@ -286,21 +277,13 @@ def _check_labels(
         yield TraefikMistake(
             "W243", service, _LABELS, message, did_you_mean(label, valid) or "remove it"
         )
-    labels = select_traefik_labels(spec.labels)
-    # Traefik 1 takes the port from labels such as `traefik.port`.
-    has_port = has_port_label(spec) or any(map(_VERSION_1_PORT.fullmatch, labels))
-    if needs_port and labels and not has_port:
+    if lacks_port_label(spec):
         message = f"Traefik ignores '{name}': it has no port label"
         yield TraefikMistake("W243", service, _LABELS, message, PORT_LABEL_HINT)
 
 
 def _check_networks(
-    service: KnownService,
-    backend: Discovered,
-    traefik: _Traefik,
-    services: Services,
-    *,
-    is_in_file: bool,
+    service: KnownService, backend: Discovered, traefik: _Traefik, services: Services
 ) -> Iterator[TraefikMistake]:
     name, proxy = service.name, traefik.service
     networks = list_task_networks(service)
@@ -314,17 +297,14 @@ def _check_networks(
         yield TraefikMistake("W241", service, ("networks",), message, hint, failing_proxy)
         return
     wanted = backend.network or traefik.polling.network or ANY_NETWORK
-    named = services.match_network(wanted, networks)
+    named = traefik.polling.select_network(backend.network, networks, services)
     provider = traefik.polling.provider or Provider()
-    # A scenario's `resolve` uses the scenario's names, which need no prefix.
-    is_from_stack = wanted in (backend.network, provider.network)
-    lacks_prefix = is_from_stack and named == wanted and named in services.stack_networks
-    if named is not None and named not in shared and not (lacks_prefix and is_in_file):
+    if named is not None and named not in shared:
         message = f"Traefik uses the network '{named}' for '{name}', but isn't attached to it"
         hint = f"name a network that both use: {', '.join(shared)}"
         yield TraefikMistake("W241", service, _LABELS, message, hint, failing_proxy)
         return
-    if named is not None and not lacks_prefix:
+    if named is not None:
         return
     if len(networks) <= 1 or (proxy is not None and networks == shared):
         return  # Every choice works.
@@ -340,11 +320,13 @@ def _check_networks(
             failing_proxy = None
         yield TraefikMistake("W240", service, _LABELS, message, hint, failing_proxy)
         return
+    lacks_prefix = wanted in networks
     if lacks_prefix:
         hint = f"write STACK_{wanted} with the stack's name, or give the network a `name`"
     elif backend.network:
         hint = did_you_mean(wanted, shared) or hint
     message = f"'{name}' is on no network named '{wanted}', so Traefik picks one at random"
-    if lacks_prefix and not is_in_file:
-        message = f"this scenario's stack has no prefix, but in a real deployment {message}"
-    yield TraefikMistake("W241", service, _LABELS, message, hint)
+    is_certain = lacks_prefix and shared != list(service.names)
+    yield TraefikMistake(
+        "W241", service, _LABELS, message, hint, failing_proxy if is_certain else None
+    )

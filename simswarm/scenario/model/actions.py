@@ -522,6 +522,37 @@ class Request(FrozenModel):
     timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
 
 
+def _parse_bound_port(value: object) -> str:
+    match = re.fullmatch(r"([1-9][0-9]{0,4})(?:/(tcp|udp|sctp))?", str(value))
+    if match is None or int(match[1]) > 65535:
+        raise invalid(
+            "E110", f"expected a port such as 80 or 53/udp, found {describe_value(value)}"
+        )
+    return f"{match[1]}/{match[2] or 'tcp'}"
+
+
+BoundPort = Annotated[str, CustomSyntax(_parse_bound_port, None, {"type": ["integer", "string"]})]
+
+
+class BindPorts(FrozenModel):
+    """Set the ports that containers outside the swarm (`docker run -p`) publish on a node.
+
+    A task that needs one of these ports in host mode fails to start there.
+    """
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=False,
+        involves=(),
+        story="event",
+        runs=SimulationOnly("a live host runs no containers outside the swarm"),
+    )
+
+    node: Text
+    bound: tuple[BoundPort, ...] = ()
+    """All such ports of the node, until the next `ports` event or the end of the node's dockerd."""
+
+
 # ── processes ────────────────────────────────────────────────────────────────────────────────
 
 
@@ -1074,6 +1105,7 @@ Action: TypeAlias = (
     | Docker
     | Call
     | Request
+    | BindPorts
     | Crash
     | Restart
     | Pause

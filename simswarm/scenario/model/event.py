@@ -98,6 +98,7 @@ class Event(SourceLocatedModel):
     docker: actions.Docker | None = None
     call: actions.Call | None = None
     request: actions.Request | None = None
+    ports: actions.BindPorts | None = None
     crash: actions.Crash | None = None
     restart: actions.Restart | None = None
     pause: actions.Pause | None = None

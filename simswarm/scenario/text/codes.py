@@ -57,6 +57,8 @@ EXPLANATIONS: dict[str, str] = {
     "dashes is written services['my-web'].",
     "E142": "The condition compares values of different types, or doesn't evaluate to a boolean.",
     "E143": "Evaluating the condition could take too much time or memory.",
+    "E144": "The condition compares a variable with a value that it can never have. States are in "
+    "lower case: nodes.w1.status == 'down'.",
     "E150": "docker would refuse this command line because of an unknown command or flag, or an "
     "invalid flag value.",
     "E160": "docker stack deploy refuses the stack file; the message is docker's.",
@@ -87,7 +89,8 @@ EXPLANATIONS: dict[str, str] = {
     "W204": "The scenario refers to a service or zone that doesn't exist, or a command's "
     "arguments refer to a node that doesn't exist.",
     "W205": "No node satisfies the constraint, or has the log driver: the service's tasks stay "
-    "pending. Labels of nodes are written node.labels.KEY.",
+    "pending. Labels of nodes are written node.labels.KEY. Or the constraint excludes an ID or IP "
+    "address that no simulated node has.",
     "W206": "The nodes can't run all replicas of the service, or don't have the capacity for the "
     "stack's reservations.",
     "W207": "Without a health check, a new task is considered healthy as soon as it starts: an "

@@ -30,6 +30,8 @@ _GROUP_OR_OTHERS_READ = 0o044
 _TOP_KEY = re.compile(
     r"""(^|[{,])[ \t]*["']?(simswarm|services|networks|volumes)["']? *:""", re.MULTILINE
 )
+SERVICES_WITHOUT_COLON = re.compile(r"^services[ \t]*(#.*)?[\r\n]+ +\S", re.MULTILINE)
+"""Matches a stack file whose key `services` lacks its colon."""
 
 Kept = Literal["content", "variables", "fingerprint"]
 """The part of a referenced file that is stored in bundles, HTML reports and recordings."""
@@ -287,9 +289,10 @@ def redact_unrecognized_file_errors(problems: Sequence[Problem]) -> list[Problem
 
 def _is_neither_stack_nor_scenario(file: str) -> bool:
     try:
-        return _TOP_KEY.search(_normalize_newlines(read_text_file(FilePath(file)))) is None
+        text = _normalize_newlines(read_text_file(FilePath(file)))
     except UnreadableFileError:
         return False
+    return not (_TOP_KEY.search(text) or SERVICES_WITHOUT_COLON.search(text))
 
 
 def _explain_outside_project(path: FilePath, folder: FilePath) -> str:

@@ -14,6 +14,7 @@ PORT_LABEL_HINT = "add traefik.http.services.NAME.loadbalancer.server.port to de
 
 _ROUTER_OR_SERVICE = re.compile(r"traefik\.(http|tcp|udp)\.(routers|services)\.")
 _PORT = re.compile(r"traefik\.(http|tcp|udp)\.services\..+\.loadbalancer\.server\.(port|url)")
+_VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
 _PROVIDER_KEYS = ("network", "lbswarm", "allownonrunning")
 
 
@@ -48,6 +49,13 @@ def select_traefik_labels(labels: Labels) -> dict[str, str]:
 def has_port_label(spec: ServiceSpec) -> bool:
     """Return True if a service's labels give the port to which Traefik connects."""
     return any(map(_PORT.fullmatch, select_traefik_labels(spec.labels)))
+
+
+def lacks_port_label(spec: ServiceSpec) -> bool:
+    """Return True if a service has Traefik's labels, but no version finds a port among them."""
+    labels = select_traefik_labels(spec.labels)
+    has_port = has_port_label(spec) or any(map(_VERSION_1_PORT.fullmatch, labels))
+    return bool(labels) and not has_port
 
 
 def list_unknown_labels(provider: Provider, spec: ServiceSpec) -> dict[str, list[str]]:
@@ -96,8 +104,8 @@ def _find_exclusion(
         return Ignored("its label traefik.enable isn't true")
     if not matches_constraints(provider.constraints, dict(spec.labels)):
         return Ignored("its labels don't match the provider's constraints")
-    # Without any router, the labels are taken as an abbreviation that leaves out the port too.
-    if provider.swarm == "enabled" and has_routes and not has_port_label(spec):
+    # Swarm doesn't report the ports that an image exposes, so Traefik has no default.
+    if provider.swarm == "enabled" and not has_port_label(spec):
         return Ignored("it has no port label", PORT_LABEL_HINT)
     return None
 

@@ -289,6 +289,10 @@ class BaseWorld(Generic[AnyMachine]):
         )
         return fault
 
+    def is_fault_active(self, fault: FaultID, names: Sequence[str]) -> bool:
+        """Return True if a network fault isn't fully healed among these nodes or switches."""
+        return self._faults.is_active_between(fault, names)
+
     def heal(self, fault: FaultID | None = None) -> bool:
         """Heal one network fault, or all if `fault` is None. Return False if it isn't active."""
         if fault is None:

@@ -27,7 +27,9 @@ from simswarm.swarm.base.effects import Field, Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.manager.scheduler.nodeinfo import list_host_ports
 from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.specs import Port
 from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
@@ -293,6 +295,17 @@ class World(BaseWorld[Host]):
         """Set the number of bytes that processes outside containers use on a machine."""
         self._fault(name, "memory.fault", used=size)
         self.host(name).engine.memory.set_other_usage(size)
+
+    def set_bound_ports(self, name: str, bound: frozenset[str]) -> None:
+        """Set the ports, such as `80/tcp`, that containers outside the swarm publish on a node."""
+        machine = self.host(name).engine.machine
+        machine.bound_ports, machine.list_task_ports = bound, partial(self.list_task_ports, name)
+
+    def list_task_ports(self, name: str, task_id: str) -> tuple[Port, ...]:
+        """Return the host-mode ports of a task that is assigned to a node."""
+        node = self.host(name).node
+        tasks = node.agent.tasks if isinstance(node, Node) and node.agent is not None else ()
+        return next((list_host_ports(task) for task in tasks if task.id == task_id), ())
 
     def make_unhealthy(self, node: str, task: str) -> None:
         """Mark a task's container as unhealthy, even if it has no health check."""

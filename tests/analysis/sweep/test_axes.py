@@ -44,5 +44,5 @@ def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
     assert run(["sweep", "limits.yaml", "-j", "1", "--out", "sweep"]) == 0
     assert run(["plot", str(next(tmp_path.rglob("runs.csv")).parent), "--out", "up"]) == 0
     figure = (tmp_path / "up.svg").read_text()
-    assert "limit 9" in figure
+    assert "limit 9 s" in figure
     assert "seconds until 'up' holds" in figure

@@ -579,6 +579,7 @@ class Engine:
         self._readers.clear()
         self.images.crash(wipe=wipe)
         self._available_at, self._fate = None, fate
+        self.machine.bound_ports = frozenset()  # Containers outside the swarm end with dockerd.
         for container in self.containers.values():
             if wipe or fate == "die":
                 self.memory.remove(container)

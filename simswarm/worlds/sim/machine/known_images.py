@@ -66,6 +66,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """The variables (`NAME=value`) that together give the server a role without data."""
     has_directory_per_hostname: bool = False
     """True if the server writes to a subdirectory that is named after the container's host name."""
+    node_name_variable: str | None = None
+    """The variable (`NAME=node@host`) without which that subdirectory needs a fixed host name."""
+    refuses_downgrades: bool = False
+    """True if the server refuses the data of a later minor version."""
     server: tuple[str, ...] = ()
     """The programs or subcommands that start the server."""
     variable_prefix: str | None = None
@@ -115,7 +119,7 @@ def find_known_versions(image: str) -> tuple[KnownImage, ...]:
     entries = [entry for entry in load_known_images() if name in entry.names]
     if not entries:
         return (_find_similar_program(name.rpartition("/")[2]),)
-    if name != full_name:
+    if name != full_name and full_name not in entries[0].names:
         entries = [_as_custom_build(entry) for entry in entries]
     version = parse_major_version(image)
     if version is None:

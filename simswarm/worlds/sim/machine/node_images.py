@@ -117,8 +117,10 @@ class NodeImages:
         """
         is_immutable = _ID.fullmatch(name) or ("@" in name and self.find(name))
         image = None if is_immutable else self.registry.find(name)
-        if image is not None and not self._has_space_for(image):
-            image = None
+        if image is not None:
+            self.registry.pulled.add(image.digest)
+            if not self._has_space_for(image):
+                image = None
         time = None if image is None else self.registry.images.of(image.name).pull
         if image is None or image.id in self.by_id or time is None or isinstance(time, Missing):
             yield LOOKUP_TIME
@@ -149,6 +151,7 @@ class NodeImages:
         Raises the same errors as `Registry.get`, and `Unavailable` if the disk is full.
         """
         image = self._get_from_registry(name)
+        self.registry.pulled.add(image.digest)
         is_new = self._references.get(_normalize_reference(name)) != image.id
         self._store_pulled_image(name, image)
         status = "Downloaded newer image" if is_new else "Image is up to date"

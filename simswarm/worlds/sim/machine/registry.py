@@ -57,6 +57,8 @@ class Registry:
     def __init__(self, images: Images) -> None:
         self.images = images
         self.is_down = False
+        self.pulled: set[str] = set()
+        """The digests of the images that a node has begun to pull."""
         self._pushed: dict[str, Image] = {}
         """The pushed images, by digest."""
         self._tags: dict[str, Image] = {}

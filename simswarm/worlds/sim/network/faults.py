@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from itertools import pairwise
+from itertools import pairwise, permutations
 from typing import Literal, NamedTuple, TypeAlias, get_args
 
 from simswarm.swarm.base.errors import InvalidSpec
@@ -123,6 +123,15 @@ class NetworkFaults:
     def has_active_faults(self) -> bool:
         """True if any partition or link fault is active."""
         return bool(self._faults)
+
+    def is_active_between(self, fault_id: FaultID, names: Sequence[str]) -> bool:
+        """Return True if a fault still affects a link between two of these nodes or switches."""
+        fault = self._faults.get(fault_id)
+        return fault is not None and any(
+            fault.is_active_on(source, target, kind)
+            for source, target in permutations(names, 2)
+            for kind in fault.only
+        )
 
     def use_topology(self, topology: PhysicalNetwork) -> None:
         """Set the physical network topology through which messages are routed."""

@@ -48,8 +48,12 @@ valid for up to 45 s (1.5 base_reachable_time), then for delay_first_probe_time 
 """
 ARP_INTERVAL: Duration = SECOND
 """Time between requests for an unknown address. Source: Linux retrans_time."""
-SLOW_LATENCY: Duration = 250 * MILLISECOND
-"""The median latency from which Raft messages are sent one at a time (a modelling choice)."""
+SLOW_LATENCY: Duration = 10 * MILLISECOND
+"""The median latency from which Raft messages are sent one at a time, as Swarm always does.
+
+Faster links skip the queue, which saves CPU time. The limit must stay low enough that crossing it
+doesn't visibly change a convergence time: at 200 ms, the queue adds several seconds.
+"""
 
 
 class Flow(Protocol):

@@ -46,6 +46,7 @@ CREATE: Sequence[Check] = (
 START: Sequence[Check] = (
     space.check_space_to_start,
     networks.check_nameservers,
+    networks.check_free_ports,
     mounts.check_file_owners,
     mounts.check_volume_devices,
     process.check_user_ids,

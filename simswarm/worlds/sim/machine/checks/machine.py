@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from simswarm.swarm.model.objects import NodeDescription
+from simswarm.swarm.model.specs import Port
 from simswarm.swarm.model.versions import Rules, Version, get_version_rules, is_at_least
 from simswarm.worlds.sim.machine.folders import Folders
 
@@ -18,6 +20,10 @@ class Machine:
     volumes: dict[str, dict[str, str]] = field(default_factory=dict)
     """The `local` driver options of each volume that a container has created, by volume name."""
     is_disk_full: bool = False
+    bound_ports: frozenset[str] = frozenset()
+    """The ports, such as `80/tcp`, that containers outside the swarm publish on the machine."""
+    list_task_ports: Callable[[str], Sequence[Port]] | None = None
+    """Returns the host-mode ports of a task by its id, with the protocols that its config lacks."""
 
     @property
     def engine(self) -> str:

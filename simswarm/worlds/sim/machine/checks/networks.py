@@ -18,6 +18,7 @@ from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.refusal import (
     CANNOT_START,
     Refusal,
+    build_allocated_port_error,
     build_init_error,
     refuse,
 )
@@ -46,6 +47,15 @@ def check_port_numbers(config: ContainerConfig, _: Machine) -> Iterator[Refusal]
         for port in ports:
             if port > MAX_PORT:
                 yield refuse("ports", 'invalid port specification: "{}"', port)
+
+
+def check_free_ports(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a host-mode port of a container outside the swarm, which the scheduler can't see."""
+    if not machine.bound_ports or machine.list_task_ports is None:
+        return
+    for port in machine.list_task_ports(config.task):
+        if f"{port.published}/{port.protocol}" in machine.bound_ports:
+            yield build_allocated_port_error(config.name, port.published)
 
 
 def check_host_network_at_creation(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:

@@ -26,6 +26,7 @@ _SHIM_CODE = "{shim}"
 _LOGGER = "failed to initialize logging driver"
 _TASK = "failed to create task for container: "
 _SHARING = "container sharing network namespace"
+_CONNECTIVITY = "driver failed programming external connectivity"
 _EXEC = "unable to start container process: exec: "
 
 _REWORDED: tuple[tuple[Version, str, str], ...] = (
@@ -36,6 +37,7 @@ _REWORDED: tuple[tuple[Version, str, str], ...] = (
     ((27, 5), "Range of CPUs", "range of CPUs"),
     (NEW_RUNTIME, _EXEC, f"{_INIT}exec: "),
     (NEW_RUNTIME, _SHIM_CODE, ""),
+    ((28, 1), _CONNECTIVITY, f"failed to set up container networking: {_CONNECTIVITY}"),
     ((28, 1), _SHARING, f"failed to set up container networking: {_SHARING}"),
 )
 """Changes of error messages, as (first engine version, old substring, new substring)."""
@@ -64,6 +66,16 @@ class Refusal(NamedTuple):
 def refuse(key: str, template: str, *values: object) -> Refusal:
     """Build the error with which dockerd rejects the container setting `key`."""
     return Refusal(key, template, values)
+
+
+def build_port_error(container: str, reason: str) -> Refusal:
+    """Build the error that Docker reports when it can't publish a port of the named container."""
+    return refuse("ports", _CONNECTIVITY + " on endpoint {}: {}", container, reason)
+
+
+def build_allocated_port_error(container: str, port: int) -> Refusal:
+    """Build the error that Docker reports when another container already publishes a port."""
+    return build_port_error(container, f"Bind for 0.0.0.0:{port} failed: port is already allocated")
 
 
 def build_logger_error(template: str, *values: object) -> Refusal:

@@ -1,0 +1,166 @@
+"""Tracks which faults of a Raft fuzzing run had an effect, and explains why the others had none.
+
+A run passes only if every fault in `Plan.required` had an effect (`run.py`). The effects are
+reported by `nemesis.py`, `operator.py` and `replays.py`.
+
+Invariants:
+    I1. Tracking doesn't change the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from simswarm.hunt.raft.plan import (
+    ANY,
+    BadClock,
+    BadDisk,
+    Change,
+    Corrupt,
+    CrashOnEvent,
+    Fault,
+    Isolate,
+    Late,
+    Link,
+    Partition,
+    Pause,
+    Plan,
+    Replay,
+    Reset,
+    Slow,
+)
+from simswarm.swarm.base.effects import Effect, Send
+from simswarm.swarm.base.time import MILLISECOND, format_duration
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.wire.codec import peek_tag
+from simswarm.worlds.sim.network.kinds import get_message_tags
+
+_LASTING_FAULTS = (Pause, Partition, Isolate, Link, BadDisk, BadClock, Slow, Late, Replay)
+
+
+class MissedFault(NamedTuple):
+    """A planned fault that had no effect, and the reason."""
+
+    fault: Fault
+    reason: str
+
+
+class _MessageFilter(NamedTuple):
+    """A link fault that drops some types of messages, with its targets resolved."""
+
+    sources: Sequence[str]
+    targets: Sequence[str]
+    tags: bytes
+
+
+class FaultTracker:
+    """The record of the faults that had an effect in one run."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
+        self._effective: set[Fault] = set()
+        self._without_leader: set[Fault] = set()
+        self.unused_filters: dict[Link, _MessageFilter] = {}
+        """The active link faults with `drop` that haven't matched a message yet."""
+
+    def record_effect(self, fault: Fault) -> None:
+        """Record that a fault has happened."""
+        self._effective.add(fault)
+
+    def record_missing_leader(self, fault: Fault) -> None:
+        """Record that a fault needed a leader when there was none."""
+        self._without_leader.add(fault)
+
+    def watch_filter(self, fault: Link, sources: Sequence[str], targets: Sequence[str]) -> None:
+        """Count a link fault with `drop` as effective once it matches a message."""
+        self.unused_filters[fault] = _MessageFilter(sources, targets, get_message_tags(fault.drop))
+
+    def match_filters(self, sender: str, effects: Sequence[Effect], now: int) -> None:
+        """Compare the messages that a member sends at `now` with the unused filters."""
+        for fault, (sources, targets, tags) in list(self.unused_filters.items()):
+            if now >= (fault.at + fault.span) * MILLISECOND:
+                del self.unused_filters[fault]
+            elif sender in sources and any(
+                type(effect) is Send and effect.target in targets and peek_tag(effect.frame) in tags
+                for effect in effects
+            ):
+                del self.unused_filters[fault]
+                self.record_effect(fault)
+
+    def list_missed_faults(self) -> tuple[MissedFault, ...]:
+        """Return the faults that had no effect, once the fault phase is over."""
+        return tuple(
+            MissedFault(fault, reason)
+            for fault in self._plan.faults
+            if (reason := self._explain_miss(fault))
+        )
+
+    def _explain_miss(self, fault: Fault) -> str | None:
+        if reason := explain_late_fault(fault, self._plan):
+            return reason
+        if fault in self._without_leader:
+            return f"there was no leader at {format_duration(fault.at * MILLISECOND)}"
+        if reason := _explain_harmless_fault(fault, self._plan):
+            return reason
+        return None if fault in self._effective else _explain_missing_effect(fault)
+
+
+def explain_late_fault(fault: Fault, plan: Plan) -> str | None:
+    """Return an explanation if a fault is scheduled after the fault phase, or else None."""
+    if fault.at < plan.fault_phase:
+        return None
+    return (
+        f"the fault phase ends at {format_duration(plan.fault_phase * MILLISECOND)}, "
+        "before this event"
+    )
+
+
+def is_only_a_filter(fault: Link) -> bool:
+    """Return True if a link fault affects no messages other than the types in `drop`."""
+    return fault == Link(fault.at, fault.span, fault.source, fault.target, drop=fault.drop)
+
+
+def _explain_harmless_fault(fault: Fault, plan: Plan) -> str | None:
+    """Return the reason why a fault can't have an effect in any run, or None."""
+    is_clock_jump = isinstance(fault, BadClock) and fault.jump != 0
+    if isinstance(fault, _LASTING_FAULTS) and not fault.span and not is_clock_jump:
+        return "the fault lasts 0s"
+    match fault:
+        case Link() | Isolate() | Reset() if len(plan.machines) == 1:
+            return "a single member has no links"
+        case Link(source=source, target=target) if source == target != ANY:
+            return "both ends of the link are the same member"
+        case Link(drop=()) if is_only_a_filter(fault):
+            return "the fault changes nothing about the link"
+        case Link(drop=()) if plan.transport == "stream" and is_only_a_filter(
+            replace(fault, duplicate=0)
+        ):
+            return "streams never duplicate messages; set x-hunt.transport to datagram"
+        case (
+            BadDisk(slow=0, fault="") | BadClock(drift=0, jump=0) | Slow(step=0) | Late(lateness=0)
+        ):
+            return "the fault changes nothing about the machine"
+    return None
+
+
+def _explain_missing_effect(fault: Fault) -> str:
+    match fault:
+        case CrashOnEvent(on="effect"):
+            return f"the target never reached effect {fault.nth}, so no crash occurred"
+        case CrashOnEvent():
+            return f"'{fault.on}' didn't occur often enough on the target, so no crash occurred"
+        case Corrupt():
+            return f"the target was already down, or had no {fault.where} to corrupt"
+        case Link():
+            return f"no {' or '.join(fault.drop)} was sent over the link during the fault"
+        case Replay():
+            return "no message was delivered again during the fault phase"
+        case Change():
+            return "no leader accepted the change in time"
+        case Isolate():
+            return "no member was left on the other side of the partition"
+        case Pause():
+            return "the target was already down or paused"
+        case _:
+            return "the target was already down"

@@ -1,0 +1,71 @@
+"""Finds the literals in a condition that its variables can never have as values.
+
+Such a comparison has a constant result, so `always: nodes.w1.status != 'Down'` would pass even
+while the node is `down`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from simswarm.files.problems import did_you_mean
+from simswarm.scenario.grammar.cel import Condition
+from simswarm.scenario.grammar.celcost import Token
+from simswarm.scenario.grammar.comparisons import find_comparisons
+from simswarm.scenario.grammar.forms import shorten
+from simswarm.swarm.model.objects import NodeState, TaskState, UpdateState
+from simswarm.swarm.model.specs import Availability, NodeRole
+from simswarm.worlds.sim.traffic.requests import ERRORS
+
+_DESIRED_STATES = ("ready", "running", "complete", "shutdown", "remove")
+
+
+class ImpossibleValue(NamedTuple):
+    """A literal that matches no value of its variable, with the error's message and hint."""
+
+    literal: Token
+    message: str
+    hint: str
+
+
+def find_impossible_values(condition: Condition, nodes: Sequence[str]) -> Iterator[ImpossibleValue]:
+    """Yield each literal that matches no value of its variable. `nodes` has all node names."""
+    for comparison in find_comparisons(condition):
+        values = _list_values(comparison.path, nodes)
+        if values is None or any(map(comparison.matches, values)):
+            continue
+        verb = "be" if comparison.method is None else "match"
+        message = f"'{comparison.path[-1]}' can never {verb} '{shorten(comparison.text)}'"
+        choices = "its values are " + ", ".join(f"'{value}'" for value in values)
+        hint = did_you_mean(comparison.text.lower(), values) or choices
+        yield ImpossibleValue(comparison.literal, message, hint)
+
+
+def _list_values(path: tuple[str, ...], nodes: Sequence[str]) -> Sequence[str] | None:
+    """Return all values of a variable, or None if the variable is not enumerated."""
+    match path:
+        case ("nodes", _, "role"):
+            return _list_names(NodeRole)
+        case ("nodes", _, "status"):
+            return _list_names(NodeState)
+        case ("nodes", _, "availability"):
+            return _list_names(Availability)
+        case ("tasks", _, "state"):
+            return _list_names(state for state in TaskState if state is not TaskState.REMOVE)
+        case ("tasks", _, "desired_state"):
+            return _DESIRED_STATES
+        case ("services", _, "update_state"):
+            states = (state for state in UpdateState if state is not UpdateState.UNKNOWN)
+            return [*_list_names(states), ""]
+        case ("flows", _, "last_error"):
+            return [*ERRORS, ""]
+        case ("tasks", _, "node") | ("raft", "leader"):
+            return [*nodes, ""]
+        case _:
+            return None
+
+
+def _list_names(members: Iterable[Enum]) -> list[str]:
+    return [member.name.lower() for member in members]

@@ -1,0 +1,90 @@
+"""A managers-only scenario passes only if the faults that it requires have happened."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.hunt import planfile
+from simswarm.hunt.raft.plan import Crash, Plan
+from simswarm.hunt.raft.run import PASSED, play
+
+LATE = "{at: 3s, crash: all, for: 10ms}"
+EARLY = "{at: 10ms, crash: leader, for: 100ms}"
+EFFECTIVE = "{at: 600ms, crash: m1, for: 200ms}"
+
+
+def scenario(*events: str, settings: str = "") -> str:
+    lines = "".join(f"- {event}\n" for event in events)
+    return (
+        "simswarm: 1\n"
+        "cluster: {managers: 3, workers: 0, raft: {tick: 50ms, election_tick: 4}}\n"
+        f"events:\n{lines}"
+        f"x-hunt: {{fault_phase: 1s, clients: 1, {settings}}}\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (LATE, "the fault phase ends at 1s"),
+        ("{at: 1s, pause: m2}", "the fault phase ends at 1s"),
+        (EARLY, "there was no leader at 10ms"),
+        ("{at: 10ms, crash: [m2, leader], for: 10ms}", "there was no leader at 10ms"),
+        ("{at: 700ms, pause: m1, for: 10ms}", "already down"),
+        ("{at: 0s, crash: {target: all, on: snapshot}}", "'snapshot' didn't occur"),
+        ("{at: 0s, crash: {target: m2, at_effect: 90000}}", "never reached effect 90000"),
+        ("{at: 0s, partition: m2, for: 0s}", "lasts 0s"),
+        ("{at: 0s, link: {from: all, to: all, loss: 0%}}", "changes nothing"),
+        ("{at: 0s, link: {from: all, to: all, duplicate: 50%}}", "streams never duplicate"),
+        ("{at: 0s, link: {from: all, to: all, drop: SnapshotChunk}}", "no SnapshotChunk"),
+        ("{at: 0s, replay: {message: RequestVote, delay: 5s}}", "no message was delivered again"),
+        ("{at: 500ms, raft: {do: promote, target: m2}}", "no leader accepted"),
+    ],
+)
+def test_a_fault_that_never_happens_leaves_the_run_undecided(event, reason):
+    run = simswarm.run(scenario(EFFECTIVE, event))
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.event, premise.line) == ("undecided", 1, 5)
+    assert reason in premise.message
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        "{at: 600ms, crash: leader, for: 100ms}",
+        "{at: 0s, crash: {target: all, on: vote, nth: 2}, for: 10ms}",
+        "{at: 0s, crash: {target: m2, at_effect: 5}, for: 10ms}",
+        "{at: 0s, link: {from: all, to: all, drop: AppendEntries}}",
+        "{at: 0s, replay: {message: RequestVote, delay: 10ms}}",
+        "{at: 10ms, raft: {do: remove, target: leader, timeout: 900ms}}",
+    ],
+)
+def test_a_run_whose_fault_happens_passes(event):
+    run = simswarm.run(scenario(event))
+    assert (run.verdict, run.result["warnings"]) == ("pass", [])
+
+
+def test_a_violation_is_reported_without_the_faults_that_it_preempted():
+    run = simswarm.run(
+        scenario("{at: 600ms, crash: leader, for: 50ms}", LATE, settings="mutant: D01")
+    )
+    assert (run.verdict, run.unmet_premises) == ("fail", [])
+
+
+def test_check_warns_about_an_event_after_the_fault_phase():
+    (warning,) = planfile.check(scenario(EFFECTIVE, LATE))
+    assert warning.code == "W203"
+    assert ":5:" in warning.text()
+
+
+def test_the_locked_scenario_requires_the_same_faults():
+    assert simswarm.run(simswarm.run(scenario(EARLY)).lock()).verdict == "undecided"
+
+
+def test_a_generated_plan_and_its_file_pass_with_a_warning_if_a_fault_has_no_target():
+    plan = Plan(fault_phase=500, faults=(Crash(10, "leader", "unsynced", 100),))
+    assert play(plan).verdict == PASSED
+    run = simswarm.run(planfile.write(planfile.Finding(plan)))
+    assert run.verdict == "pass"
+    assert run.result["warnings"] == ["event 1 (crash) had no effect: there was no leader at 10ms"]

@@ -1,0 +1,38 @@
+"""A band plot shows every grid value, and explains what it can't draw."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.report.band import plot_percentile_band
+from simswarm.report.sample import Limit, Sample
+
+THREE = Sample((1.0, 2.0, 3.0))
+SIX = Sample((1.0, 2.0, 3.0, 4.0, 5.0, 6.0))
+
+
+def draw(curve, limits=()):
+    return plot_percentile_band("T", "delay", "seconds", {"all": curve}, limits)
+
+
+@pytest.mark.slow
+def test_a_value_without_measurements_stays_on_a_labeled_log_axis():
+    drawing = draw({"5s": SIX, "200s": Sample((), unmeasured=3)})
+    (axes,) = drawing.figure.axes
+    assert axes.get_xlim()[1] > 200
+    assert axes.get_xlabel() == "delay (logarithmic scale)"
+    assert [(row["p50_low"], row["unmeasured"]) for row in drawing.rows] == [(1, 0), (None, 3)]
+
+
+def test_too_few_runs_get_a_note_instead_of_a_bar():
+    few, enough = draw({"1": THREE}).figure, draw({"1": SIX}).figure
+    assert len(few.axes[0].collections) == len(enough.axes[0].collections) - 1
+    assert "at least 6 runs" in few.legends[0].get_title().get_text()
+    assert "at least 6 runs" not in enough.legends[0].get_title().get_text()
+
+
+def test_counts_of_unknown_runs_are_above_the_data():
+    figure = draw({"1": Sample((1.0,), (90.0,))}, [Limit(25, "s")]).figure
+    figure.draw_without_rendering()
+    (axes,) = figure.axes
+    assert axes.texts[0].get_window_extent().y0 >= axes.get_window_extent().y1

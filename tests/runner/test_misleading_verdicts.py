@@ -1,0 +1,60 @@
+"""Verdicts and stories about leaders that step down at once, and about interrupted updates."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+
+SWARM = """\
+simswarm: 1
+begin: converged
+cluster: {managers: 3, workers: 3}
+stack:
+  services:
+    web:
+      image: "web:1"
+      ports: ["80:80"]
+      deploy: {replicas: 3, update_config: {delay: 5s, failure_action: rollback}}
+"""
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize(("within", "verdict"), [("90s", "fail"), ("3m", "pass")])
+def test_a_leader_that_steps_down_at_once_does_not_count(within, verdict):
+    run = simswarm.run(
+        f"{SWARM}events: [{{id: q, at: 5s, crash: majority, for: 60s}}]\n"
+        f"expect: [{{leader_elected: {{after: q, within: {within}}}}}]\n"
+    )
+    brief, lasting = run.result["raft"]["leader_changes"][-2:]
+    assert 5 < brief["at"] < 95 < lasting["at"]
+    (elected,) = run.expectations
+    assert elected.verdict == verdict
+    assert elected.measured == pytest.approx(lasting["at"] - 5)
+    assert f"won term {brief['term']}" in elected.message
+
+
+def run_update_with_scale(at):
+    return simswarm.run(
+        f"{SWARM}events:\n"
+        "- {id: rel, at: 5s, update: {service: web, image: 'web:2'}}\n"
+        f"- {{at: {at}, scale: {{web: 4}}}}\n"
+        "expect: [{update: {service: web, state: completed, after: rel, within: 2m}}]\n"
+    )
+
+
+def test_a_cleared_update_status_is_not_reported_as_no_update():
+    run = run_update_with_scale("30s")
+    (update,) = run.expectations
+    assert update.verdict == "fail"
+    assert "a change to web at 30.0 s cleared the update status 'updating'" in update.message
+    assert sum("web 3 -> 4 tasks" in line for line in run.story()) == 1
+
+
+def test_the_story_shows_a_scale_during_an_update():
+    assert [line.split("s  ", 1)[1] for line in run_update_with_scale("10s").story()[1:]] == [
+        "update of web begins",
+        "web 3 -> 4 tasks",
+        "update of web continues with the new spec",
+        "update of web is complete",
+    ]
