@@ -81,9 +81,9 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
         profile.name for profile in profiles if profile.route and profile.route.is_idealized
     ]:
         yield RoutineAssumption(
-            f"the proxy reaches {_abbreviate(idealized)}",
-            f"during releases the proxy reaches {', '.join(idealized)}, although its labels or "
-            "networks don't ensure that: see `simswarm check`",
+            f"a corrected route to {_abbreviate(idealized)}",
+            f"the results for releases of {', '.join(idealized)} apply only after the proxy's "
+            "route is corrected",
         )
     for text in list_memory_assumptions(audit_input):
         yield RoutineAssumption("enough memory", text)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_findings
 from simswarm.analysis.audit.checks.limitations import explain_limitation
+from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
 from simswarm.analysis.audit.experiments.kinds import (
     Experiment,
     Patch,
@@ -66,11 +67,13 @@ class StackResults:
 
     def describe_unchecked(self) -> tuple[str, ...]:
         """Return a line for each service, finding or experiment without a clear result."""
+        unreachable = [service for check, service in self.findings if check == "unreachable"]
         return (
             *self.unchecked,
             *self.undecided,
             *_describe_incomplete_experiments(self),
             *_describe_suspicious_results(self),
+            *describe_doubtful_routes(self.setup, unreachable),
         )
 
 

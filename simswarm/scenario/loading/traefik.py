@@ -50,6 +50,8 @@ class _Traefik(NamedTuple):
     service: KnownService | None
     """Traefik's service, or None if it is deployed by a stack that isn't being checked."""
     polling: Polling
+    stack_name: str
+    """The prefix, in hints, of the networks of a stack that has no name in the scenario."""
 
 
 def lint_traefik(stacks: Sequence[LoadedStack], scenario: Scenario | None) -> Iterator[Problem]:
@@ -82,13 +84,14 @@ def list_routing_warnings(stacks: Sequence[LoadedStack], scenario: Scenario) -> 
 
 
 def list_traefik_mistakes(
-    services: Services, scenario: Scenario | None
+    services: Services, scenario: Scenario | None, stack_name: str = "STACK"
 ) -> Iterator[TraefikMistake]:
     """Yield the mistakes of each Traefik and its backends.
 
     Args:
         services: The services of all stacks.
         scenario: The scenario, or None if a stack file is checked alone.
+        stack_name: The name to use in hints for a stack that has none in the scenario.
     """
     instances = []
     candidates = [
@@ -103,11 +106,12 @@ def list_traefik_mistakes(
             if message := poller.describe_missing_socket():
                 yield TraefikMistake("W242", service, ("volumes",), message, SOCKET_HINT, service)
             # The backends' own mistakes are reported even if Traefik can't reach Docker.
-            instances.append(_Traefik(service, polling._replace(reaches_docker=True)))
+            instances.append(_Traefik(service, polling._replace(reaches_docker=True), stack_name))
             yield from _check_endpoint(service, polling, written, services, scenario)
             yield from _check_traefik(service, polling, services, scenario)
     if not candidates:
-        instances = [_Traefik(None, Polling(POLL_INTERVAL, None, "managers", None, Provider()))]
+        polling = Polling(POLL_INTERVAL, None, "managers", None, Provider())
+        instances = [_Traefik(None, polling, stack_name)]
     for service in services:
         results = [
             [
@@ -299,34 +303,35 @@ def _check_networks(
     wanted = backend.network or traefik.polling.network or ANY_NETWORK
     named = traefik.polling.select_network(backend.network, networks, services)
     provider = traefik.polling.provider or Provider()
+    # Traefik knows a network only by its full name, so a hint must use that name.
+    usable = [
+        f"{traefik.stack_name}_{network}" if network in services.stack_networks else network
+        for network in shared
+    ]
     if named is not None and named not in shared:
         message = f"Traefik uses the network '{named}' for '{name}', but isn't attached to it"
-        hint = f"name a network that both use: {', '.join(shared)}"
+        hint = f"name a network that both use: {', '.join(usable)}"
         yield TraefikMistake("W241", service, _LABELS, message, hint, failing_proxy)
         return
     if named is not None:
         return
     if len(networks) <= 1 or (proxy is not None and networks == shared):
         return  # Every choice works.
-    example = shared[0] if proxy is not None else "NETWORK"
-    if example in services.stack_networks:
-        example = f"STACK_{example}"
+    example = usable[0] if proxy is not None else "NETWORK"
+    if shared == list(service.names):
+        failing_proxy = None  # Only the ingress network is in doubt.
     hint = f"set traefik.{provider.label_groups[0]}.network={example} in deploy.labels"
     if wanted == ANY_NETWORK:
         message = f"Traefik picks one of the networks of '{name}' at random: {', '.join(networks)}"
         if provider.swarm == "unknown":
             hint += ", unless Traefik's configuration names the network"
-        if provider.swarm == "unknown" or shared == list(service.names):
             failing_proxy = None
         yield TraefikMistake("W240", service, _LABELS, message, hint, failing_proxy)
         return
-    lacks_prefix = wanted in networks
-    if lacks_prefix:
-        hint = f"write STACK_{wanted} with the stack's name, or give the network a `name`"
+    if wanted in shared:
+        full_name = f"{traefik.stack_name}_{wanted}"
+        hint = f"write {full_name} with the stack's name, or give the network a `name`"
     elif backend.network:
-        hint = did_you_mean(wanted, shared) or hint
+        hint = did_you_mean(wanted, usable) or hint
     message = f"'{name}' is on no network named '{wanted}', so Traefik picks one at random"
-    is_certain = lacks_prefix and shared != list(service.names)
-    yield TraefikMistake(
-        "W241", service, _LABELS, message, hint, failing_proxy if is_certain else None
-    )
+    yield TraefikMistake("W241", service, _LABELS, message, hint, failing_proxy)

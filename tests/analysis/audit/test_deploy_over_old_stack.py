@@ -267,6 +267,37 @@ def test_a_downgrade_or_another_program_on_the_same_files_is_not_checked(tmp_pat
     assert not outcome.assumptions
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "directory"),
+    [
+        ("redis:7.2", "redis:6.2", "/data"),
+        ("registry.example/redis:7.4-alpine", "registry.example/redis:7.2-alpine", "/data"),
+        ("rabbitmq:3.13", "rabbitmq:3.8", "/var/lib/rabbitmq"),
+        ("registry.example/mysql:8.4", "registry.example/mysql:8.0", "/var/lib/mysql"),
+    ],
+)
+def test_a_downgrade_of_any_well_known_server_is_not_checked(tmp_path, old, new, directory):
+    versions = [with_db(image, [f"rows:{directory}"], hostname="db") for image in (old, new)]
+    (line,) = deploy(tmp_path, *versions).unchecked
+    assert f"from {old} to {new}" in line
+
+
+def test_an_earlier_patch_release_of_postgresql_is_only_an_assumption(tmp_path):
+    outcome = deploy(tmp_path, with_db("postgres:16.4"), with_db("postgres:16.2"))
+    assert not outcome.unchecked
+    assert any("from postgres:16.4 to postgres:16.2" in line for line in outcome.assumptions)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_named"),
+    [("2.1", "1.9", True), ("1.9", "2.1", False), ("9f3a1c2", "1b7e0d4", False)],
+)
+def test_a_downgrade_of_an_unknown_image_with_data_is_named(tmp_path, old, new, is_named):
+    outcome = deploy(tmp_path, *(with_db(f"app:{tag}", ["rows:/files"]) for tag in (old, new)))
+    assert not outcome.unchecked
+    assert any(f"from app:{old} to app:{new}" in line for line in outcome.assumptions) == is_named
+
+
 @pytest.mark.slow
 def test_elasticsearch_from_its_own_registry_refuses_a_lower_minor_version(tmp_path):
     image, mounts = (

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
-from simswarm.scenario.loading.traefik import list_traefik_mistakes
+from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mistakes
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.reachability import find_unreachable_hosts
 from simswarm.scenario.services import KnownService, Services
@@ -100,8 +101,36 @@ def _explain_missing_name(caller: KnownService, callee: KnownService, host: str)
     )
 
 
+def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> Iterator[str]:
+    """Yield a "not checked" line for each service that its proxy may be unable to reach.
+
+    Args:
+        setup: The audited services.
+        reported: The services that have an `unreachable` finding.
+    """
+    mistakes = _list_mistakes(setup, setup.services)
+    for name, profile in setup.profiles.items():
+        if profile.route is None:
+            continue
+        involved = (name, *get_route_proxies(profile.route))
+        if any(service in reported for service in involved):
+            continue
+        own = [mistake for mistake in mistakes if mistake.service.name == name]
+        has_wrong_network = any(mistake.code == "W241" for mistake in own)
+        if profile.route.is_idealized or has_wrong_network:
+            reason = "the proxy's settings and the service's labels or networks don't ensure it"
+            if own:
+                reason = f"{own[0].message}; {own[0].hint}"
+            yield f"whether the proxy reaches {name}: {reason}"
+
+
+def _list_mistakes(setup: Setup, services: Services) -> list[TraefikMistake]:
+    stack_name = setup.audit_input.origins[0].deployed_name
+    return list(list_traefik_mistakes(services, setup.audit_input.scenario, stack_name))
+
+
 def _probe_traefik(setup: Setup, services: Services) -> Iterator[Probe]:
-    for mistake in list_traefik_mistakes(services, setup.audit_input.scenario):
+    for mistake in _list_mistakes(setup, services):
         proxy = mistake.failing_proxy
         if proxy is None:
             continue

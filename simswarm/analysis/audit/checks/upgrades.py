@@ -1,4 +1,4 @@
-"""Compares the major versions of a database before and after a deploy."""
+"""Compares the versions of a service with data before and after a deploy."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ from simswarm.worlds.sim.machine.known_images import parse_major_version
 
 _LAST_TWO_PART_VERSION = 9
 """Until PostgreSQL 9.6, the first two numbers of a version were the major version."""
-_VERSION = re.compile(r":v?(\d{1,4}(?:\.\d{1,4}){0,2})[^/]*$")
+_VERSION = re.compile(r":v?(\d{1,4}(?:\.\d{1,4}){0,2})(?![\da-f])[^/]*$")
+"""The version at the start of a tag. A commit hash, such as `9f3a1c2`, has none."""
 _MYSQL_WITHOUT_DOWNGRADES = range(34)
 """The patch releases of MySQL 8.0 that don't support the data of a later one."""
 
 
 class VersionChange(NamedTuple):
-    """A new major version of a database on the data directory of the old one.
+    """Another version of a program on the data directory of the old one.
 
     If a tag names no version, such as `latest`, the image stands for the version.
     """
@@ -34,7 +35,33 @@ class VersionChange(NamedTuple):
 
 
 def find_version_change(change: Change) -> VersionChange | None:
-    """Return a change of a database's version or program that its data may not survive."""
+    """Return a change of a service's version or program that its data may not survive."""
+    found = _find_database_change(change)
+    if found and (found.is_refused or found.is_unsupported):
+        return found
+    downgrade = _find_downgrade_on_kept_data(change)
+    if downgrade and downgrade.is_unsupported:
+        return downgrade
+    return found or downgrade
+
+
+def _find_downgrade_on_kept_data(change: Change) -> VersionChange | None:
+    """Return a downgrade of any image with data. Only a well-known server's is unsupported."""
+    storage = change.after.storage
+    if not change.kept_directories or storage.has_stateless_image or storage.data.image.proxy:
+        return None
+    old, new = (profile.spec.task.container.image for profile in (change.before, change.after))
+    # The registry and the namespace may change, as with a mirror.
+    if repository(old).rpartition("/")[2] != repository(new).rpartition("/")[2]:
+        return None
+    downgrade = _find_downgrade(change)
+    is_known_server = storage.data.image.holds is not None and storage.data.runs_server
+    if downgrade is None or is_known_server:
+        return downgrade
+    return downgrade._replace(is_unsupported=False)
+
+
+def _find_database_change(change: Change) -> VersionChange | None:
     profiles = change.before, change.after
     old, new = map(_find_major_version, profiles)
     if not all(profile.storage.data.runs_server for profile in profiles):
@@ -66,7 +93,7 @@ def find_version_change(change: Change) -> VersionChange | None:
 
 
 def describe_version_changes(transition: Transition) -> Iterator[str]:
-    """Yield an assumption for each new major version that may or may not accept the old data."""
+    """Yield an assumption for each new version that may or may not accept the old data."""
     for name, change in transition.changes.items():
         versions = find_version_change(change)
         if versions and not (versions.is_refused or versions.is_unsupported):
@@ -82,7 +109,7 @@ def describe_unsupported_changes(transition: Transition) -> Iterator[str]:
         if (versions := find_version_change(change)) and versions.is_unsupported:
             yield (
                 f"whether {name} can use its data after the change from {versions.old} to "
-                f"{versions.new}: a database rarely supports the files of a later version or of "
+                f"{versions.new}: a server rarely supports the files of a later version or of "
                 "another program; dump the data, and restore it into a new volume"
             )
 
@@ -105,8 +132,13 @@ def _find_downgrade(change: Change) -> VersionChange | None:
     length = min(len(old), len(new))  # The tag `8` may stand for any 8.x.
     if new[:length] >= old[:length]:
         return None
-    is_mysql_8_0 = "mysqld" in change.after.storage.data.image.server and new[:2] == (8, 0)
-    is_unsupported = new[:2] != old[:2] or (is_mysql_8_0 and new[2] in _MYSQL_WITHOUT_DOWNGRADES)
+    facts = change.after.storage.data.image
+    is_mysql_8_0 = "mysqld" in facts.server and new[:2] == (8, 0)
+    # Since PostgreSQL 10, the second number is the patch release.
+    series = 1 if facts.refuses_other_versions and new[0] > _LAST_TWO_PART_VERSION else 2
+    is_unsupported = new[:series] != old[:series] or (
+        is_mysql_8_0 and new[2] in _MYSQL_WITHOUT_DOWNGRADES
+    )
     return VersionChange(images[0], images[1], is_refused=False, is_unsupported=is_unsupported)
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
-from simswarm.analysis.audit.experiments.kinds import Crash, Experiment, Partition, Release
+from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.planning import WINDOW
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -36,13 +36,17 @@ from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
 _ADVICE = {
     "untagged-image": "add the tag of the version that runs now; an older one may refuse the data",
-    "managers": "use three managers, or five, with no majority in any one zone or rack",
-    "no-room": "add an eligible node, or lower the service's reservations",
-    "never-starts": "change the service or the cluster: simswarm check shows the reason",
+    "never-starts": "change the service or the cluster to remove this cause",
     "quorum": "move each quorum member's data to a separate node, then pin the member there",
     "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
     "update-stuck": "use order: stop-first, or leave capacity for one more task",
 }
+_ROOM_ADVICE = {
+    "insufficient resources": "lower the service's reservations",
+    "max replicas per node": "raise max_replicas_per_node, or run fewer replicas",
+    "host-mode port": "publish the port in ingress mode",
+}
+"""The alternative to a further node, by the scheduler's reason for rejecting the present ones."""
 
 
 def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Proposal]:
@@ -62,14 +66,30 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         if finding.check == "quorum" and isinstance(finding.experiment, Release):
             result[finding.key] = Proposal(_ONE_MEMBER_AT_A_TIME)
             continue
-        if finding.check in _ADVICE:
-            result[finding.key] = Proposal(_ADVICE[finding.check])
+        if (advice := _find_advice(finding)) is not None:
+            result[finding.key] = Proposal(advice)
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
         proposal = _guard_against_restart(setup, profile, proposal, gets_pin=profile.name in pins)
         result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
     return result
+
+
+def _find_advice(finding: Finding) -> str | None:
+    """Return the advice for a finding that no override file can fix, or None for any other."""
+    match finding.check, finding.experiment:
+        case "managers", Crash(domain=Domain(kind=kind)):
+            return (
+                f"spread three or five managers over three {kind}s, with no majority in any one; "
+                f"two {kind}s can't keep a quorum, so a third {kind} is needed"
+            )
+        case "managers", _:
+            return "use three managers, or five, with no majority in any one zone or rack"
+        case "no-room", _:
+            options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
+            return ", or ".join(["add an eligible node", *options])
+    return _ADVICE.get(finding.check)
 
 
 def _guard_against_restart(

@@ -14,8 +14,12 @@ from typing import NamedTuple
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
 from simswarm.analysis.plan.names import UNKNOWN
-from simswarm.docker.compose.stacks import add_stack_prefix
+from simswarm.docker.compose.stacks import DEFAULT_NETWORK, add_stack_prefix
 from simswarm.runner.results.result import Json
+from simswarm.scenario import proxies
+from simswarm.scenario.services import Services
+from simswarm.scenario.traefik.backends import select_traefik_labels
+from simswarm.scenario.traefik.settings import read_provider
 
 _SECTIONS = ("volumes", "networks", "secrets", "configs")
 _VERSION_WITH_NAMES = "3.9"
@@ -68,6 +72,45 @@ def name_volumes_of_renamed_stacks(
     for stack, change in new.renamed_stacks.items():
         old, new = _name_volumes(old, stack, change.old), _name_volumes(new, stack, change.new)
     return old, new
+
+
+def name_misaddressed_networks(audit_input: AuditInput, stack_name: str) -> AuditInput:
+    """Give its full name to each network that Traefik's settings prefix with another stack's name.
+
+    A single stack is simulated without a name, so any prefix would otherwise match.
+    """
+    if not stack_name:
+        return audit_input
+    services, names = Services(audit_input.scenario), {}
+    for wanted in _list_traefik_networks(services):
+        key = services.match_network(wanted, services.stack_networks)
+        if key is not None and wanted not in (key, add_stack_prefix(stack_name, key)):
+            names[key] = add_stack_prefix(stack_name, key)
+    if not names:
+        return audit_input
+    stacks, data = deepcopy(dict(audit_input.stacks)), deepcopy(audit_input.data)
+    if DEFAULT_NETWORK in names:  # It need not be declared.
+        for _, file in list_stack_files(stacks):
+            file["networks"] = {DEFAULT_NETWORK: {}, **(file.get("networks") or {})}
+    _set_names(stacks, {ObjectName("networks", key): name for key, name in names.items()})
+    for name, application in audit_input.scenario.applications.items():
+        written = application.resolve and application.resolve.network
+        if written and (key := services.match_network(written, names)):
+            data["applications"][name]["resolve"]["network"] = names[key]
+    return replace(audit_input, stacks=stacks, data=data)
+
+
+def _list_traefik_networks(services: Services) -> Iterator[str]:
+    """Yield the network names in Traefik's settings and in the labels of its backends."""
+    for service in services:
+        labels = select_traefik_labels(service.spec.labels)
+        for label in ("traefik.docker.network", "traefik.swarm.network"):
+            if label in labels:
+                yield labels[label]
+        if proxies.detect_proxy_program(service) == "traefik":
+            provider = read_provider(service.spec.task.container, service.configs)
+            if provider.network:
+                yield provider.network
 
 
 def _name_volumes(audit_input: AuditInput, stack: str, prefix: str) -> AuditInput:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.own_names import name_misaddressed_networks
 from simswarm.analysis.audit.inputs.paths import StackPaths, list_files
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_directory import list_yaml_files
@@ -56,6 +57,7 @@ def read_versions(
     current = _add_given_name(read_audit_input(stacks, options), arguments)
     current = replace(current, skipped_files=_list_skipped_files(arguments, files))
     current = _add_task_hosts(current, options, current.origins[0].given_name)
+    current = name_misaddressed_networks(current, current.origins[0].given_name)
     if against is not None:
         given_names = [argument.name for argument in arguments if argument.name]
         with _attribute_errors_to_old_version():
@@ -72,7 +74,7 @@ def read_versions(
             with _attribute_errors_to_old_version():
                 old = _add_given_name(read_audit_input(older.matched, options, stacks), against)
             name = old.origins[0].given_name or current.origins[0].given_name
-            old = _add_task_hosts(old, options, name)
+            old = name_misaddressed_networks(_add_task_hosts(old, options, name), name)
     return Versions(current, old, files)
 
 

@@ -26,7 +26,12 @@ def propose(tmp_path, service, check, severity, **scenario):
     profiles = build_profiles(audit_input)
     name = None if check == "managers" else "app"
     finding = SimpleNamespace(
-        check=check, service=name, key=(check, name), severity=severity, experiment=Crash(("m1",))
+        check=check,
+        service=name,
+        key=(check, name),
+        severity=severity,
+        experiment=Crash(("m1",)),
+        cause="",
     )
     setup = Setup(audit_input, profiles, SimpleNamespace(services=profiles))
     return build_proposals(setup, [finding])[finding.key]

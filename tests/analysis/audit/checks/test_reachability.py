@@ -7,9 +7,16 @@ from dataclasses import replace
 import pytest
 
 from simswarm.analysis.audit.checks.findings import build_findings
-from simswarm.analysis.audit.checks.reachability import list_reachability_probes
+from simswarm.analysis.audit.checks.reachability import (
+    describe_doubtful_routes,
+    list_reachability_probes,
+)
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
+from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.stack_names import StackArgument
+from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.services import Services
 from tests.analysis.audit.probed import SOCKET, TWO_NODES, run_experiments, set_up
@@ -124,6 +131,63 @@ def test_a_network_name_without_the_stacks_prefix_is_a_finding(tmp_path):
     services = {"proxy": traefik("--providers.swarm.network=front"), "web": web("front", "back")}
     (probe,) = list_probes(set_up(tmp_path, services))
     assert probe.weakness.check == "unreachable"
+
+
+def labelled(network, *networks):
+    return web(*networks, labels=ROUTE | {"traefik.swarm.network": network})
+
+
+def set_up_as_shop(folder, services, **scenario):
+    set_up(folder, services, **scenario)
+    options = InputOptions(on=folder / "on.yaml" if scenario else None)
+    arguments = [StackArgument((folder / "stack.yml",), "shop")]
+    return build_setup(read_versions(arguments, None, options, print).current)
+
+
+@pytest.mark.parametrize(
+    "label", ["shop_frnt", "frontt", "front", "back", "blog_front", "shop_back"]
+)
+def test_a_label_that_names_no_shared_network_is_a_finding_with_the_full_name(tmp_path, label):
+    services = {"proxy": traefik(), "web": labelled(label, "front", "back")}
+    (probe,) = list_probes(set_up_as_shop(tmp_path, services))
+    assert probe.weakness.check == "unreachable"
+    assert "shop_front" in probe.fix_description
+
+
+def test_a_label_with_the_given_stack_name_is_correct(tmp_path):
+    services = {"proxy": traefik(), "web": labelled("shop_front", "front", "back")}
+    setup = set_up_as_shop(tmp_path, services)
+    assert list_probes(setup) == []
+    assert list(describe_doubtful_routes(setup, ())) == []
+
+
+@pytest.mark.slow
+def test_the_run_confirms_that_another_stacks_default_network_is_not_found(tmp_path):
+    proxy = traefik("--providers.swarm.network=blog_default", networks=["default"])
+    services = {"proxy": proxy, "web": web("default", "back")}
+    setup = set_up_as_shop(tmp_path, services, cluster=TWO_NODES)
+    (finding,) = run_experiments(setup, list_probes(setup))
+    assert finding.check == "unreachable"
+
+
+def test_a_scenario_may_still_use_the_short_name_of_a_misaddressed_network(tmp_path):
+    services = {"proxy": traefik(), "web": labelled("blog_front", "front", "back")}
+    applications = {"proxy": {"resolve": {"every": "5s", "network": "front"}}}
+    assert list_probes(set_up_as_shop(tmp_path, services, applications=applications))
+
+
+@pytest.mark.parametrize(
+    "services",
+    [
+        {"web": labelled("shop_frnt", "front", "back")},
+        {"proxy": traefik(), "web": labelled("shop_frnt", "front") | {"ports": ["81:80"]}},
+    ],
+)
+def test_a_doubtful_route_without_a_finding_is_not_checked(tmp_path, services):
+    setup = set_up(tmp_path, services)
+    (line,) = describe_doubtful_routes(setup, ())
+    assert line.startswith("whether the proxy reaches web: 'web' is on no network named")
+    assert list(describe_doubtful_routes(setup, ["web"])) == []
 
 
 CADDY = traefik(image="lucaslorentz/caddy-docker-proxy:2.9", command=[])
