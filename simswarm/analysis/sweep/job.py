@@ -21,7 +21,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from simswarm.analysis.sweep.notes import describe_failed_updates
+from simswarm.analysis.sweep.notes import describe_run, find_begin_failure
 from simswarm.files.userfiles import OptionalOutput, make_subfolder
 from simswarm.runner.journal import Row
 from simswarm.runner.runner import ScenarioRunner
@@ -81,11 +81,13 @@ def run_job(job: Job) -> list[Row]:
                 row["extended_until"] = run.until / 1e9
             result = run.result
             row |= {name: result[name] for name in RESULT_COLUMNS}
-            if run.unmet_premises:
+            if begin_failure := find_begin_failure(result):
+                row["error"] = begin_failure
+            elif run.unmet_premises:
                 row["error"] = "; ".join(map(str, run.unmet_premises))
             row["assumptions"] = [str(assumption) for assumption in run.assumptions]
-            if failed_updates := describe_failed_updates(result):
-                row["failed_updates"] = failed_updates
+            if notes := describe_run(result):
+                row["notes"] = notes
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)
                 row[f"{name}.partial"] = is_partial(result, name)

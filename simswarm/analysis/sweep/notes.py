@@ -2,6 +2,8 @@
 
 A mistyped image or variable gives the same results in every cell, and an update that is rolled back
 converges sooner than one that succeeds.
+
+The notes also explain missing numbers: a task that fits on no node prevents convergence.
 """
 
 from __future__ import annotations
@@ -51,16 +53,34 @@ def format_unused_setting_warnings(
     return warnings
 
 
-def describe_failed_updates(result: Mapping[str, Any]) -> list[str]:
-    """Describe each service whose last update in a run was paused or rolled back."""
-    return [
-        f"the update of {name} {_FAILED_UPDATE_STATES[service['update_state']]}"
-        for name, service in result["services"].items()
-        if service["update_state"] in _FAILED_UPDATE_STATES
-    ]
+def describe_run(result: Mapping[str, Any]) -> list[str]:
+    """Return notes on a run's failed start, failed updates and unschedulable tasks."""
+    notes = []
+    if find_begin_failure(result) is not None:
+        notes.append("`begin: converged` failed, so the scenario never began")
+    for name, service in result["services"].items():
+        if service["update_state"] in _FAILED_UPDATE_STATES:
+            notes.append(f"the update of {name} {_FAILED_UPDATE_STATES[service['update_state']]}")
+        reasons = {
+            task["error"]
+            for task in service["tasks"]
+            if task["state"] == "pending" and task["desired_state"] != "shutdown" and task["error"]
+        }
+        notes += [
+            f"{name} ended with unschedulable tasks: '{reason}'" for reason in sorted(reasons)
+        ]
+    return notes
 
 
-def summarize_failed_updates(rows: Iterable[Row]) -> list[str]:
+def find_begin_failure(result: Mapping[str, Any]) -> str | None:
+    """Return the reason why a run's `begin: converged` failed, or None if it didn't fail."""
+    for expectation in result["expectations"]:
+        if expectation["kind"] == "begin" and expectation["verdict"] != "pass":
+            return f"`begin: converged` failed: {expectation['message']}"
+    return None
+
+
+def summarize_notes(rows: Iterable[Row]) -> list[str]:
     """Return notes such as `the update of api was rolled back in 3 runs`."""
-    counts = Counter(update for row in rows for update in row.get("failed_updates", ()))
-    return [f"{update} in {plural(count, 'run')}" for update, count in sorted(counts.items())]
+    counts = Counter(note for row in rows for note in row.get("notes", ()))
+    return [f"{note} in {plural(count, 'run')}" for note, count in sorted(counts.items())]

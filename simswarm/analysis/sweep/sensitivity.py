@@ -3,20 +3,22 @@
 It also locates the values at which the verdicts change.
 
     times ──> each at 0.1, 0.3, 3 and 10 times its value, over some seeds ──> verdicts
-          ──> if one changes: find the value by bisection ──> "holds while start < 1.4 s"
+          ──> if one changes: bisection ──> "all seeds pass at 1.4 s, but not at 1.5 s"
     other assumptions ──> each alternative ──> verdicts ──> "fails with dns"
 
-An expectation's verdict is decided by the majority of seeds.
+Only tested values are reported, and an expectation holds at a value only if all seeds pass. Each
+run is compared with the baseline run that has the same seed.
 
 The inputs are listed in `inputs.py`, and cells are defined in `job.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass
 from functools import reduce
+from math import inf
 from operator import or_
 from statistics import median
 from typing import NamedTuple, TypeVar
@@ -49,28 +51,32 @@ Result = TypeVar("Result")
 
 @dataclass(frozen=True)
 class VerdictThreshold:
-    """A value of an input at which an expectation's verdict changes."""
+    """Two close, tested values of an input: all seeds pass at one, but not at the other."""
 
     expectation: str
     holds_now: bool
-    below: bool
-    """True if the expectation passes below the threshold `value`; False if it passes above."""
-    value: Duration
+    passes_at: Duration
+    fails_at: Duration
+    pass_rate: float
+    """The fraction of seeds that pass at `fails_at`."""
 
 
 @dataclass(frozen=True)
 class VerdictChange:
-    """An alternative value of an assumption that changes an expectation's verdict."""
+    """An alternative value of an assumption that changes whether all seeds pass an expectation."""
 
     expectation: str
     holds_now: bool
     value: str
+    pass_rate: float
+    """The fraction of seeds that pass with `value`."""
 
 
 class MetricChange(NamedTuple):
-    """The change in a measured value, in excess of the variation between seeds."""
+    """The median, over the seeds, of the change in a measured value relative to the baseline."""
 
     amount: float = 0.0
+    """The median change, which is negative for a decrease."""
     expectation: str = ""
     quantity: str = ""
     """The name of the measured quantity, such as `failed requests`."""
@@ -78,6 +84,10 @@ class MetricChange(NamedTuple):
     """True if a run ended before a duration was fully measured, so that the true change may be
     larger.
     """
+    value: str = ""
+    """The tested value of the input."""
+    agreeing_seeds: int = 0
+    """The number of seeds whose measured value changed in the same direction as the median."""
 
 
 @dataclass(frozen=True)
@@ -86,10 +96,10 @@ class Effect:
 
     input: Input
     verdict_change: float
-    """The largest change in the pass rate of any expectation."""
+    """The largest fraction of seeds for which an expectation's verdict changed."""
     seconds: MetricChange
     count: MetricChange
-    """The largest change in a metric that is not a duration, such as failed requests."""
+    """The largest median change in a metric that is not a duration, such as failed requests."""
     flips: tuple[VerdictThreshold | VerdictChange, ...]
     tried: tuple[str, ...]
     """The values that were tested. Durations are sorted and include the current value."""
@@ -101,18 +111,14 @@ class Outcome:
 
     pass_rates: dict[str, float]
     """The fraction of seeds that passed, by expectation."""
-    measured: dict[str, float]
-    """The median measured value, for each expectation that measures a number."""
-    spread: dict[str, float]
-    """The range of the measured value across seeds, by expectation."""
+    runs: dict[int, Verdicts]
+    """The results of each run, by seed."""
     failed: tuple[int, ...]
     """The seeds for which at least one expectation did not pass."""
-    censored: frozenset[str] = frozenset()
-    """The expectations whose median is only a lower bound."""
 
     def holds(self, expectation: str) -> bool:
-        """Return True if an expectation passed for the majority of seeds."""
-        return self.pass_rates[expectation] > 0.5
+        """Return True if an expectation passed for all seeds."""
+        return self.pass_rates[expectation] == 1
 
 
 class Sensitivity:
@@ -148,7 +154,7 @@ class Sensitivity:
         """The results of the unmodified scenario."""
         self.failures = {Cell(()): self.base.failed} if self.base.failed else {}
         """The failing seeds by cell: of the baseline, and of each input's nearest failing value."""
-        self._axes = {name: build_axis(scenario, name) for name in self.base.measured}
+        self._axes = {name: build_axis(scenario, name) for name in self.base.pass_rates}
         usage = reduce(or_, (run.usage for run in runs))
         candidates = list_inputs(
             scenario, usage, [assumption for run in runs for assumption in run.assumptions]
@@ -176,8 +182,8 @@ class Sensitivity:
             effects,
             key=lambda effect: (
                 -effect.verdict_change,
-                -effect.count.amount,
-                -effect.seconds.amount,
+                -abs(effect.count.amount),
+                -abs(effect.seconds.amount),
                 effect.input.path,
             ),
         )
@@ -206,9 +212,8 @@ class Sensitivity:
             [(parameter.build_cell(setting), outcome) for setting, outcome in nearest_first]
         )
         tried = map(format_time, sorted([now, *(setting for setting, _ in known)]) if known else ())
-        return self._build_input_effect(
-            parameter, [outcome for _, outcome in known], tuple(flips), tuple(tried)
-        )
+        by_value = {format_time(setting): outcome for setting, outcome in known}
+        return self._build_input_effect(parameter, by_value, tuple(flips), tuple(tried))
 
     def _vary_choice_input(self, parameter: ChoiceInput) -> Effect:
         outcomes = self._run_scenario_variations(
@@ -220,7 +225,7 @@ class Sensitivity:
             if outcome
         }
         switches = [
-            VerdictChange(name, self.base.holds(name), value)
+            VerdictChange(name, self.base.holds(name), value, outcome.pass_rates[name])
             for name in self.base.pass_rates
             for value, outcome in known.items()
             if outcome.holds(name) != self.base.holds(name)
@@ -228,22 +233,25 @@ class Sensitivity:
         self._record_failures(
             [(parameter.build_cell(value), outcome) for value, outcome in known.items()]
         )
-        return self._build_input_effect(
-            parameter, list(known.values()), tuple(switches), tuple(known)
-        )
+        return self._build_input_effect(parameter, known, tuple(switches), tuple(known))
 
     def _build_input_effect(
         self,
         parameter: Input,
-        outcomes: Sequence[Outcome],
+        outcomes: Mapping[str, Outcome],
         flips: tuple[VerdictThreshold | VerdictChange, ...],
         tried: tuple[str, ...],
     ) -> Effect:
-        verdict_change = max(map(self._compute_pass_rate_change, outcomes), default=0.0)
-        moves = [move for outcome in outcomes for move in self._find_metric_changes(outcome)]
+        verdict_change = max(map(self._compute_verdict_change, outcomes.values()), default=0.0)
+        moves = [
+            move
+            for value, outcome in outcomes.items()
+            for move in self._find_metric_changes(value, outcome)
+        ]
+        moves.sort(key=lambda move: -abs(move.amount))
         counts = [move for move in moves if not self._axes[move.expectation].is_time]
         times = [move for move in moves if self._axes[move.expectation].is_time]
-        seconds, count = max(times, default=MetricChange()), max(counts, default=MetricChange())
+        seconds, count = next(iter(times), MetricChange()), next(iter(counts), MetricChange())
         return Effect(parameter, verdict_change, seconds, count, flips, tried)
 
     def _record_failures(self, cell_outcomes: Sequence[tuple[Cell, Outcome]]) -> None:
@@ -253,30 +261,31 @@ class Sensitivity:
                 self.failures[cell] = seeds
                 return
 
-    def _compute_pass_rate_change(self, outcome: Outcome) -> float:
-        return max(
-            abs(outcome.pass_rates[name] - share) for name, share in self.base.pass_rates.items()
-        )
+    def _pair_readings(self, name: str, outcome: Outcome) -> list[ReadingPair]:
+        return [(self.base.runs[seed][name], run[name]) for seed, run in outcome.runs.items()]
 
-    def _find_metric_changes(self, outcome: Outcome) -> Iterator[MetricChange]:
-        for name, value in self.base.measured.items():
-            if name in outcome.measured:
-                lower, higher = sorted((self.base, outcome), key=lambda side: side.measured[name])
-                if name in lower.censored:
-                    continue  # the two times may be equal
-                # ignore differences that seeds have anyway
-                change = max(0.0, abs(outcome.measured[name] - value) - self.base.spread[name])
-                yield MetricChange(change, name, self._axes[name].title, name in higher.censored)
+    def _compute_verdict_change(self, outcome: Outcome) -> float:
+        changed = max(
+            sum(old.holds != new.holds for old, new in self._pair_readings(name, outcome))
+            for name in self.base.pass_rates
+        )
+        return changed / len(outcome.runs)
+
+    def _find_metric_changes(self, value: str, outcome: Outcome) -> Iterator[MetricChange]:
+        for name, axis in self._axes.items():
+            if (change := compute_median_change(self._pair_readings(name, outcome))) is not None:
+                yield change._replace(expectation=name, quantity=axis.title, value=value)
 
     def _find_verdict_threshold(
         self, parameter: DurationInput, name: str, side: Sequence[tuple[Duration, Outcome]]
     ) -> VerdictThreshold | None:
-        """Find by bisection the value at which an expectation's verdict changes.
+        """Bisect between a value at which all seeds pass and a value at which some seed doesn't.
 
         `side` contains the tested values on one side of the current value, nearest first. Return
-        None if the verdict is the same for all of them.
+        None if there is no such pair of values.
         """
         holds = self.base.holds(name)
+        outcomes = {parameter.median: self.base, **dict(side)}
         same, other = parameter.median, None
         for setting, outcome in side:
             if outcome.holds(name) != holds:
@@ -288,15 +297,22 @@ class Sensitivity:
         self._planned += BISECTION_STEPS * len(self._seeds)
         for steps_left in reversed(range(BISECTION_STEPS)):
             between = round((same * other) ** 0.5) if same and other else (same + other) // 2
+            between = round(float(f"{between:.2g}"))  # so that the printed value is the tested one
+            if not min(same, other) < between < max(same, other):
+                self._planned -= (steps_left + 1) * len(self._seeds)
+                break
             result = self._run_scenario_variations([parameter.build_cell(between)])[0]
-            if between in (same, other) or result is None:
+            if result is None:
                 self._planned -= steps_left * len(self._seeds)
                 break
+            outcomes[between] = result
             if result.holds(name) == holds:
                 same = between
             else:
                 other = between
-        return VerdictThreshold(name, holds, (other > same) == holds, (same + other) // 2)
+        passes_at, fails_at = (same, other) if holds else (other, same)
+        pass_rate = outcomes[fails_at].pass_rates[name]
+        return VerdictThreshold(name, holds, passes_at, fails_at, pass_rate)
 
     def _run_scenario_variations(self, cells: Sequence[Cell]) -> list[Outcome | None]:
         """Run each variation of the scenario with all seeds, and return one outcome for each.
@@ -330,6 +346,31 @@ class ExpectationReading(NamedTuple):
 
 Verdicts = dict[str, ExpectationReading]
 """The result of each expectation in one run, by name."""
+ReadingPair = tuple[ExpectationReading, ExpectationReading]
+"""The results of the baseline and of a variation, for the same seed."""
+
+
+def compute_median_change(pairs: Sequence[ReadingPair]) -> MetricChange | None:
+    """Return the median of the differences within the pairs, or None if it may be zero.
+
+    Pairs without two values are left out. A censored value gives only a range for its difference,
+    so the median is computed for both ends of the ranges.
+    """
+    lows, highs = [], []
+    for old, new in pairs:
+        if old.value is not None and new.value is not None:
+            lows.append(-inf if old.is_lower_bound else new.value - old.value)
+            highs.append(inf if new.is_lower_bound else new.value - old.value)
+    if not lows:
+        return None
+    low, high = median(lows), median(highs)
+    if low > 0:
+        amount, agreeing = low, sum(change > 0 for change in lows)
+    elif high < 0:
+        amount, agreeing = high, sum(change < 0 for change in highs)
+    else:
+        return None
+    return MetricChange(amount, is_lower_bound=low != high, agreeing_seeds=agreeing)
 
 
 class BaselineRun(NamedTuple):
@@ -385,30 +426,20 @@ def _collect_verdicts(scenario: Scenario, run: Run) -> Verdicts:
 
 def _aggregate_runs(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome:
     """Aggregate the runs of a cell. At least one run must have a result."""
-    known = [run for run in runs if run is not None]
-    pass_rates = {name: sum(run[name].holds for run in known) / len(known) for name in known[0]}
-    values = {
-        name: [value for run in known if (value := run[name].value) is not None]
-        for name in pass_rates
+    known = {seed: run for seed, run in zip(seeds, runs, strict=True) if run is not None}
+    pass_rates = {
+        name: sum(run[name].holds for run in known.values()) / len(known)
+        for name in next(iter(known.values()))
     }
-    measured = {name: median(samples) for name, samples in values.items() if samples}
-    spread = {name: max(values[name]) - min(values[name]) for name in measured}
     failed = tuple(
-        seed
-        for seed, run in zip(seeds, runs, strict=True)
-        if run is not None and not all(reading.holds for reading in run.values())
+        seed for seed, run in known.items() if not all(reading.holds for reading in run.values())
     )
-    censored = frozenset(
-        name
-        for name in measured
-        if 2 * sum(run[name].is_lower_bound for run in known) >= len(values[name])
-    )
-    return Outcome(pass_rates, measured, spread, failed, censored)
+    return Outcome(pass_rates, known, failed)
 
 
-def format_time(setting: Duration) -> str:
-    """Format a time with two significant digits: `6.8 s`."""
+def format_time(setting: Duration, digits: int = 2) -> str:
+    """Format a time with at most `digits` significant digits: `6.8 s`."""
     for unit, name in ((SECOND, "s"), (MILLISECOND, "ms"), (MICROSECOND, "us")):
         if setting >= unit:
-            return f"{float(f'{setting / unit:.2g}'):g} {name}"
+            return f"{float(f'{setting / unit:.{digits}g}'):g} {name}"
     return f"{setting} ns" if setting else "0 s"

@@ -38,7 +38,7 @@ from simswarm.analysis.sweep.job import (
     save_bundle,
     split_runs,
 )
-from simswarm.analysis.sweep.notes import format_unused_setting_warnings, summarize_failed_updates
+from simswarm.analysis.sweep.notes import format_unused_setting_warnings, summarize_notes
 from simswarm.files.userfiles import (
     OptionalOutput,
     refuse_overwriting_inputs,
@@ -352,7 +352,7 @@ class CellSummary(Value, frozen=True):
     verdicts: dict[str, int]
     samples: dict[str, Sample]
     notes: tuple[str, ...]
-    """A note for each update that was paused or rolled back."""
+    """Notes on failed starts, failed updates and unschedulable tasks."""
 
     @property
     def runs(self) -> int:
@@ -382,7 +382,7 @@ def summarise(
             cells[number],
             dict(sorted(Counter(row["verdict"] for row in cell_rows).items())),
             {name: sample(cell_rows, name) for name in measures},
-            tuple(summarize_failed_updates(cell_rows)),
+            tuple(summarize_notes(cell_rows)),
         )
         for number, cell_rows in sorted(by_cell.items())
     ]

@@ -20,7 +20,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from simswarm.analysis.sweep.axes import Axis, build_axis
-from simswarm.analysis.sweep.notes import summarize_failed_updates
+from simswarm.analysis.sweep.notes import summarize_notes
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
 from simswarm.report.figure import Drawing
@@ -185,10 +185,18 @@ class Table:
         self._require_runs()
         values = sample(self._rows, self._resolve_measure_name(measure))
         if values.size < len(self):
+            reasons = []
+            if values.partial:
+                reasons.append(f"{values.partial} ended too early: let them run longer")
+            if others := len(self) - values.size - values.partial:
+                missing = self[np.isnan(self[measure]) & ~self[f"{measure}.partial"]]
+                error = next(filter(None, missing["error"]), None)
+                example = "" if error is None else f", for example because {error}"
+                reasons.append(f"{others} had nothing to measure{example}")
             raise ValueError(
-                f"{len(self) - values.size} of {len(self)} runs have no value of '{measure}' (see "
-                f"the columns '{measure}.partial' and 'error'): let them run longer, or leave "
-                f"them out with table[~numpy.isnan(table['{measure}'])]"
+                f"{len(self) - values.size} of {len(self)} runs have no value of '{measure}' "
+                f"({'; '.join(reasons)}); leave them out with "
+                f"table[~numpy.isnan(table['{measure}'])]"
             )
         return values
 
@@ -274,7 +282,7 @@ class Table:
             verdicts = sorted(Counter(row["verdict"] for row in rows).items())
             lines.append(f"{label}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).summary}" for name in self.measures]
-            lines += [f"    note: {note}" for note in summarize_failed_updates(rows)]
+            lines += [f"    note: {note}" for note in summarize_notes(rows)]
         lines += build_censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [
             f"assumed {line}" for line in merge_assumption_lines(collect_assumptions(self._rows))

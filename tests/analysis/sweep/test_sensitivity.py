@@ -11,7 +11,9 @@ from simswarm.analysis.sweep.inputs import SkippedInput, list_inputs
 from simswarm.analysis.sweep.job import load_cell_scenario
 from simswarm.analysis.sweep.sensitivity import (
     Effect,
+    ExpectationReading,
     Sensitivity,
+    compute_median_change,
     evaluate_cell,
     format_time,
     run_baseline,
@@ -45,9 +47,9 @@ def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
     found = effects(FILE)
     assert set(list(found)[:2]) == {'images["web:1"].pull', 'images["web:1"].start'}
     [flip] = found['images["web:1"].start'].flips
-    assert (flip.expectation, flip.holds_now, flip.below) == ("up in time", True, True)
+    assert (flip.expectation, flip.holds_now, flip.pass_rate) == ("up in time", True, 0)
     # 3 s less a pull of 1 s and what the managers take
-    assert 1.4e9 < flip.value < 2e9
+    assert 1.4e9 < flip.passes_at < flip.fails_at <= 2e9
     assert found["cluster.dispatcher_heartbeat"].flips == ()
     assert found["cluster.network.latency"].input.assumed
 
@@ -56,8 +58,8 @@ def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
 def test_a_failing_verdict_reports_the_value_at_which_it_would_pass() -> None:
     found = effects(FILE.replace("pull: 1s", "pull: 4s"))
     [flip] = found['images["web:1"].pull'].flips
-    assert (flip.holds_now, flip.below) == (False, True)
-    assert 1.9e9 < flip.value < 2.5e9
+    assert not flip.holds_now
+    assert 1.9e9 < flip.passes_at < flip.fails_at <= 2.5e9
 
 
 @pytest.mark.slow
@@ -139,9 +141,46 @@ def test_assumptions_that_decide_a_verdict_are_named(tmp_path, monkeypatch, caps
     (tmp_path / "update.yaml").write_text(UPDATE)
     assert run(["sensitivity", "update.yaml", "--seeds", "1..1"]) == 0
     out = capsys.readouterr().out
-    assert re.search(r"web:2\"\].listen +2 s \(assumed\) +'served' passes while it is < ", out)
-    assert re.search(r"node.memory +8g \(assumed\) +'served' would fail with 4096m\n", out)
+    assert re.search(r"web:2\"\].listen +2 s \(assumed\) +'served' passes for all seeds at ", out)
+    assert re.search(
+        r"node.memory +8g \(assumed\) +'served' passes for 0 of 1 seed with 4096m\n", out
+    )
     assert "skipped, because no request reached the service: applications.idle.takes\n" in out
+
+
+@pytest.mark.slow
+def test_all_seeds_pass_at_the_reported_value_and_some_fail_at_the_next() -> None:
+    scenario = load_scenario(FILE.replace("pull: 1s, start: 500ms", "pull: 0s, start: 100ms..2s"))
+    text, seeds = format_locked_scenario(scenario), [1, 2, 3]
+    with ThreadPoolExecutor(1) as pool:
+        found = Sensitivity(scenario, seeds, pool).measure_effects()
+    [effect] = [effect for effect in found if effect.input.path.endswith(".start")]
+    [flip] = effect.flips
+
+    def count_passed(value: int) -> int:
+        cell = effect.input.build_cell(value)
+        return sum(evaluate_cell(text, cell, seed)["up in time"].holds for seed in seeds)
+
+    assert count_passed(flip.passes_at) == 3
+    assert count_passed(flip.fails_at) == round(3 * flip.pass_rate) < 3
+
+
+def reading(value: float, *, censored: bool = False) -> ExpectationReading:
+    return ExpectationReading(holds=True, value=value, is_lower_bound=censored)
+
+
+@pytest.mark.parametrize("shift", [4, -4])
+def test_a_shift_of_every_seed_is_found_however_much_the_seeds_differ(shift) -> None:
+    change = compute_median_change([(reading(old), reading(old + shift)) for old in (5, 20, 90)])
+    assert (change.amount, change.agreeing_seeds, change.is_lower_bound) == (shift, 3, False)
+
+
+def test_a_censored_time_gives_a_bound_for_the_change_or_nothing() -> None:
+    late = reading(30, censored=True)
+    change = compute_median_change([(reading(10), late)])
+    assert (change.amount, change.is_lower_bound) == (20, True)
+    assert compute_median_change([(reading(40), late)]) is None
+    assert compute_median_change([(reading(10, censored=True), late)]) is None
 
 
 def test_scenario_without_expectations_is_refused() -> None:
