@@ -60,7 +60,7 @@ def prepare_services(
     """Load the images of additional services into the hosts of a running swarm.
 
     Call this before the services' tasks are created. Images and services that the hosts already
-    have keep their behavior.
+    have keep their behavior. A host that is down gets real images from `TaskImages.catch_up`.
 
     Raises:
         Unavailable: an engine fails, or the name of a new image has a digest.
@@ -82,7 +82,9 @@ def _load_images_into_hosts(
     real, images = {}, []
     planner = StubPlanner(scenario, services)
     for name in image_names(scenario, services):
-        if found := world.task_images.copy(resolve_local_image_name(name, scenario), say):
+        local_name = resolve_local_image_name(name, scenario)
+        # A scenario's verdict requires that no host lacks an image, so its run skips none.
+        if found := world.task_images.copy(local_name, say, skips_down_hosts=only_adds):
             real[name] = found
         copy, behaviour = found.copy if found else "", world.images.of(name)
         images.append(

@@ -29,6 +29,7 @@ from simswarm.live.container_support import (
     check_in_memory_container_support,
     stub_images,
 )
+from simswarm.live.docker_swarm.ipvs import check_without_ipvs
 from simswarm.live.docker_swarm.limits import check_docker_swarm_support
 from simswarm.live.fault_support import Finding, check_faults
 from simswarm.live.options import LiveOptions
@@ -64,7 +65,11 @@ _INSPECT = re.compile(r"(?<!node )(?<!network )(?<!volume )(?<!secret )\binspect
 
 
 def check_live_support(
-    reading: Reading, options: LiveOptions, has_image: Callable[[str], bool] | None = None
+    reading: Reading,
+    options: LiveOptions,
+    has_image: Callable[[str], bool] | None = None,
+    *,
+    lacks_ipvs: bool = False,
 ) -> list[Problem]:
     """List the parts of a scenario that can't run live (errors) or act differently (warnings).
 
@@ -72,12 +77,15 @@ def check_live_support(
         reading: The scenario with its positions in the file.
         options: The kind of swarm that would run it.
         has_image: Returns True if the engine has an image. If None, images aren't checked.
+        lacks_ipvs: True if the kernel of a machine is known to have no IPVS.
     """
     found = [
         *_check_actions(reading.scenario, options),
         *_check_settings(reading.scenario, options),
     ]
     found += _check_swarm_kind(reading.scenario, options)
+    if options.kind == "docker" and lacks_ipvs:
+        found += check_without_ipvs(reading.scenario)
     if options.has_hosts and not options.allow_privileges:
         found += _check_privileges(reading.scenario)
     found += _check_traffic(reading.scenario, has_engine=options.has_hosts)

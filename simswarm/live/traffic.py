@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any, cast
 
 from simswarm.live.client import NOT_MEASURED, LiveClient, Upstream
+from simswarm.live.docker_swarm.ipvs import NO_IPVS
 from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.tables import KnownTasks
@@ -40,7 +41,6 @@ It is long enough for gossip to sync all tables once.
 """
 PROBES = 3
 """The number of readiness probes that must succeed from each entry point."""
-NO_IPVS = "Docker needs IPVS for {}, and the kernel of this machine has none"
 
 
 @dataclass(slots=True, eq=False)

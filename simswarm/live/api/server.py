@@ -4,6 +4,7 @@ The server is a separate process whose working directory is the swarm's state di
 
 Invariants:
     I1. Before a service is created or updated, all hosts have its image or a stub image for it.
+        A host that is down gets a real image after its next boot; until then, it rejects the tasks.
     I2. A service gets privileged access to its hosts only if the user allowed that in `live env`.
 """
 
@@ -37,7 +38,7 @@ from simswarm.serve.daemons import ApiState
 from simswarm.serve.endpoints.networks import parse_network_spec
 from simswarm.serve.listener import Listener, build_http_config
 from simswarm.swarm.agent.container import build_container_mounts
-from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.errors import SimswarmError, Unavailable
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.control import AllowPrivileges, encode_line
@@ -79,7 +80,16 @@ class LiveApi:
         while Path("swarm.json").exists() and not any(host.lost for host in hosts):
             for host in hosts:
                 host.news.clear()
+            await self._copy_images_to_booted_hosts()
             await asyncio.sleep(1)
+
+    async def _copy_images_to_booted_hosts(self) -> None:
+        assert self._world.task_images is not None, "a swarm with hosts has task images"
+        async with self._preparing:
+            try:
+                await asyncio.to_thread(self._world.task_images.catch_up, print)
+            except SimswarmError as error:
+                print(error.message)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await respond(Request(scope, receive), send, self._handle_request)

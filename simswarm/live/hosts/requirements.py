@@ -27,6 +27,11 @@ class MachineProblem(NamedTuple):
         return f"{machine} {self.message}: {self.hint}"
 
 
+MISSING_IPVS = MachineProblem(
+    "has no IPVS",
+    "Docker's swarm will have no virtual IPs and no routing mesh; try 'modprobe ip_vs' there",
+    is_fatal=False,
+)
 _FEATURES = {
     "vxlan": (
         "ip link add probe type vxlan id 1 dstport 4789",
@@ -51,12 +56,7 @@ _FEATURES = {
     ),
     "ipvs": (
         "genl ctrl get name IPVS; test -e /proc/net/ip_vs",
-        MachineProblem(
-            "has no IPVS",
-            "Docker's swarm will have no virtual IPs and no routing mesh; "
-            "try 'modprobe ip_vs' there",
-            is_fatal=False,
-        ),
+        MISSING_IPVS,
     ),
     "loop": (
         "mknod /dev/probe c 10 237 && true </dev/probe",

@@ -29,6 +29,8 @@ from simswarm.worlds.sim.machine.images import Images
 
 REPOSITORY = "simswarm-copy"
 """The repository name for copies of the user's images in a host, which are tagged by id."""
+PING_SECONDS = 10.0
+"""The time after which an engine that doesn't respond, such as a frozen one, counts as down."""
 
 
 class RealImage(NamedTuple):
@@ -46,16 +48,21 @@ class TaskImages:
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
         self._images: dict[str, commands.Image] = {}
+        self._skipped: dict[str, set[Host]] = {}
+        """The hosts that were down when an image was copied, by the name of the copy."""
 
     @property
     def stub_images(self) -> list[str]:
         """The names of the images that the stub replaces."""
         return sorted(name for name, image in self._images.items() if not image.copy)
 
-    def copy(self, name: str, say: Callable[[str], None]) -> RealImage | None:
+    def copy(
+        self, name: str, say: Callable[[str], None], *, skips_down_hosts: bool = False
+    ) -> RealImage | None:
         """Copy one of the user's images to the hosts that don't have it.
 
-        The result is None if no engine has the image.
+        The result is None if no engine has the image. With `skips_down_hosts`, hosts whose engine
+        is down get the image from a later call of `catch_up`.
 
         Raises:
             Unavailable: an engine fails.
@@ -70,23 +77,45 @@ class TaskImages:
                 except errors.APIError:
                     continue
                 tag = found["Id"].rpartition(":")[2]
-                if hosts := [
-                    host for host in self._fleet.hosts.values() if not _has_image_copy(host, tag)
-                ]:
+                copy, hosts = f"{REPOSITORY}:{tag}", set(self._fleet.hosts.values())
+                if skips_down_hosts:
+                    self._skipped[copy] = {host for host in hosts if not _is_engine_up(host)}
+                    hosts -= self._skipped[copy]
+                if lacking := [host for host in hosts if not _has_image_copy(host, tag)]:
                     say(f"copying {name} ({found['Size'] / 1e6:.0f} MB) into the hosts")
-                    _load_image_archive(hosts, client.get_image(found["Id"]), tag)
+                    _load_image_archive(lacking, client.get_image(found["Id"]), tag)
                 exposed = [port.split("/") for port in found["Config"].get("ExposedPorts") or ()]
                 ports = tuple(int(number) for number, protocol in exposed if protocol == "tcp")
-                return RealImage(f"{REPOSITORY}:{tag}", ports)
+                return RealImage(copy, ports)
         return None
 
+    def catch_up(self, say: Callable[[str], None]) -> None:
+        """Copy images to the hosts that `copy` skipped, if their engines are up by now.
+
+        Raises:
+            Unavailable: an engine fails. That image isn't tried again.
+        """
+        for copy, hosts in self._skipped.items():
+            if any(map(_is_engine_up, hosts)):
+                hosts.clear()
+                if self.copy(copy.rpartition(":")[2], say, skips_down_hosts=True):
+                    images = tuple(image for image in self._images.values() if image.copy == copy)
+                    self.use(commands.UseImages(images, only_adds=True))
+
     def use(self, command: commands.UseImages) -> None:
-        """Tag images with their scenario names in all hosts.
+        """Tag images with their scenario names in all hosts, except where `copy` skipped them.
 
         Raises:
             Unavailable: an engine refuses.
         """
-        self._fleet.ask_all_hosts(lambda host: command, NoneType)
+
+        def build_command(host: Host) -> commands.UseImages:
+            images = [
+                image for image in command.images if host not in self._skipped.get(image.copy, ())
+            ]
+            return replace(command, images=tuple(images))
+
+        self._fleet.ask_all_hosts(build_command, NoneType)
         for image in command.images:
             if not (command.only_adds and image.name in self._images):
                 self._images[image.name] = image
@@ -126,14 +155,27 @@ def _connect_to_engines(machines: Sequence[MachineRecord]) -> Generator[Any, Non
 
 
 @contextlib.contextmanager
-def _connect_to_host_engine(host: Host) -> Iterator[http.client.HTTPConnection]:
+def _connect_to_host_engine(
+    host: Host, seconds: float = START_SECONDS
+) -> Iterator[http.client.HTTPConnection]:
     with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
         connection.sock = host.open_channel("engine")
-        connection.sock.settimeout(START_SECONDS)
+        connection.sock.settimeout(seconds)
         try:
             yield connection
         except (OSError, http.client.HTTPException) as error:
-            raise Unavailable(f"an image can't be copied to {host.name}: {error}") from None
+            reason = "its Docker engine is down" if isinstance(error, ConnectionError) else error
+            raise Unavailable(f"an image can't be copied to {host.name}: {reason}") from None
+
+
+def _is_engine_up(host: Host) -> bool:
+    try:
+        with _connect_to_host_engine(host, PING_SECONDS) as engine:
+            engine.request("GET", "/_ping")
+            engine.getresponse().close()
+    except Unavailable:
+        return False
+    return True
 
 
 def _has_image_copy(host: Host, tag: str) -> bool:

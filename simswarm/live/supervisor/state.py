@@ -170,7 +170,10 @@ class StateFolder:
                 raise self._build_untrusted_error("swarm.json is not a regular file")
             record = _decoder.decode(file.read_bytes())
         except (FileNotFoundError, NotADirectoryError):
-            raise NotFound(f"there is no live swarm '{self.name}' in {self.root}") from None
+            message = f"there is no live swarm '{self.name}' in {self.root}"
+            if others := self.all(self.root):
+                message += f"; choose one with --name: {', '.join(others)}"
+            raise NotFound(message) from None
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise self._build_untrusted_error(f"swarm.json: {error}") from None
         if not _NAME.fullmatch(record.name) or record.label != self._compute_label(record):

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from simswarm.files.yamltext import Document
 from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import RealRun, simulate_in_process
-from simswarm.live.validate.spans import Quantity, Span
+from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.live.validate.validation import build_simulated_scenario
 from simswarm.runner.sim_settings import build_network_profile, build_simulated_image
 from simswarm.scenario.grammar.durations import (
@@ -85,7 +85,7 @@ class _MeasuredImage(NamedTuple):
     """The durations measured in a baseline simulation where container operations take no time."""
 
     def of(self, quantity: Quantity) -> list[Span]:
-        return [span for span in self.spans if span.quantity == quantity]
+        return prefer_timeline_spans(span for span in self.spans if span.quantity == quantity)
 
     def get_swarm_overhead(self, span: Span) -> float | None:
         """Return Swarm's own overhead in a measured duration, or None if there is no baseline."""

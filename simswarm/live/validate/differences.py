@@ -44,6 +44,8 @@ class Difference:
     """The Swarm timer that this metric measures; set only if `decides` is True."""
     doubt: str = ""
     """The reason why a timer's deviation is inconclusive, which prevents a passing verdict."""
+    is_early: bool = False
+    """True if the timer was shorter in every real run than in every simulated run."""
 
 
 def find_differences(samples: Sequence[Sample], runs: Sequence[RealRun]) -> list[Difference]:
@@ -96,7 +98,13 @@ def _compare_facts(
         decides = row.name.what in TIMERS and _is_duration_always_mispredicted(row, runs)
         timer = TIMERS[row.name.what] if decides else ""
         doubt = _find_inconclusive_reason(row) if row.name.what in TIMERS and not decides else ""
-        yield Difference(column, kind, _format_row(row), decides, timer, doubt)
+        is_early = decides and _is_always_shorter(row)
+        yield Difference(column, kind, _format_row(row), decides, timer, doubt, is_early)
+
+
+def _is_always_shorter(row: Row) -> bool:
+    shortest = min(float(value) for value in row.drawn if value is not None)
+    return all(value is not None and float(value) < shortest for value in row.recorded)
 
 
 def _is_duration_always_mispredicted(row: Row, runs: Sequence[RealRun]) -> bool:

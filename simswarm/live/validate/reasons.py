@@ -7,9 +7,9 @@ from statistics import median
 
 from simswarm.live.compare.tolerances import Tolerance
 from simswarm.live.validate.differences import Difference
-from simswarm.live.validate.prediction import Prediction
+from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, Sample
-from simswarm.live.validate.spans import Quantity, Span
+from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 
 NOTABLE = Tolerance(0.3, 0.3, 0.25)
 """The tolerance within which real and simulated medians are considered equal."""
@@ -47,9 +47,17 @@ def find_likely_reasons(
         if cell.predicted is False
     }
     deviations = _describe_scenario_deviations([run for run in runs if run.column in columns])
+    # Overload can't explain a run that was too fast.
+    maybe_late = {fact.column for fact in deciding if not fact.is_early}
+    maybe_late |= {
+        name
+        for prediction in missed
+        for name, cell in prediction.real.items()
+        if cell.predicted is False and not _is_too_fast(cell, prediction)
+    }
     reasons = [
         *_explain_invariant_and_timer_differences(deciding),
-        *_describe_overload(runs),
+        *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
         *times,
         *reasons,
@@ -113,7 +121,7 @@ def _compare_medians(
 
     def typical(spans: Iterable[Span]) -> float | None:
         own = [span for span in spans if span.quantity == quantity and image in (None, span.image)]
-        return median(span.seconds for span in own) if own else None
+        return median(span.seconds for span in prefer_timeline_spans(own)) if own else None
 
     expected = typical(simulated)
     if expected is None:
@@ -133,6 +141,14 @@ def _describe_scenario_deviations(runs: Sequence[RealRun]) -> Iterator[str]:
         )
         if texts:
             yield f"{column} didn't run the scenario as it is written: {'; '.join(texts)}"
+
+
+def _is_too_fast(real: Cell, prediction: Prediction) -> bool:
+    """Return True if a real run was faster than all simulated runs, and none was slower."""
+    simulated = [*prediction.simulated.values, *prediction.simulated.lower_bounds]
+    if prediction.measure.unit != "s" or not simulated or not real.values or real.lower_bounds:
+        return False
+    return min(real.values) < min(simulated) and max(real.values) <= max(simulated)
 
 
 def _describe_overload(runs: Sequence[RealRun]) -> Iterator[str]:

@@ -50,6 +50,18 @@ class Span:
     """True if the container had to be stopped with SIGKILL."""
     node: str = ""
     """The node that booted; empty for other quantities."""
+    is_setup: bool = False
+    """True if a container's span began before t = 0."""
+
+
+def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
+    """Return the spans that began at or after t = 0, or all spans if there are none.
+
+    Before t = 0, all containers start at once and slow each other down, and no expectation
+    measures that time.
+    """
+    found = list(spans)
+    return [span for span in found if not span.is_setup] or found
 
 
 def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
@@ -118,9 +130,15 @@ def _measure_task_durations(
         starts_at_manager = first[begins]["kind"] == "task.state"
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):
-            was_killed = first[ends].get("exit_code") == KILLED
-            image = shorten_image_name(task["image"])
-            yield Span(quantity, until - since, image, task["service"], task["task"], was_killed)
+            yield Span(
+                quantity,
+                until - since,
+                image=shorten_image_name(task["image"]),
+                service=task["service"],
+                task=task["task"],
+                was_killed=first[ends].get("exit_code") == KILLED,
+                is_setup=since < 0,
+            )
 
 
 def _measure_node_boot_times(records: Iterable[Record]) -> Iterator[Span]:

@@ -84,6 +84,19 @@ def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
     assert {change.path.partition("[")[0] for change in changes} == {"images"}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("event", "samples"), [("scale: {web: 4}", 1), ("note: idle", 3)])
+def test_containers_from_before_the_timeline_count_only_without_others(tmp_path, event, samples):
+    text = (
+        f"simswarm: 1\nbegin: converged\ncluster: {{managers: 1, workers: 0}}\n"
+        f"stack: {{services: {{web: {{image: '{IMAGE}', deploy: {{replicas: 3}}}}}}}}\n"
+        f"events: [{{at: 1s, {event}}}]\n"
+    )
+    real = saved(posing(text=text), tmp_path / "a.swrun")
+    changes = calibrate(load_scenario(text), [real]).changes
+    assert [change.samples for change in changes if change.path.endswith(".start")] == [samples]
+
+
 def test_a_lost_run_gives_nothing(tmp_path):
     assert measured(tmp_path, SLOW, undecided="the stream ended") == {}
 

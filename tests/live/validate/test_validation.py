@@ -154,6 +154,14 @@ def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
 
 
 @pytest.mark.slow
+def test_overload_is_no_reason_for_a_run_that_was_too_fast(here):
+    real = read_real_run(Bundle(posing().save("a.swrun", load=3.5)))
+    found = validated([real], **{f"{OF_IMAGE}.start": "12s"})
+    assert found.reasons[0].startswith("starting a container took")
+    assert not any("overloaded" in reason for reason in found.reasons)
+
+
+@pytest.mark.slow
 def test_the_command_prints_three_columns(played, capsys):
     found = answer(capsys, 0, "--runs", "2", "--calibrate", "measured.yaml")
     assert len(set(played)) == 4
