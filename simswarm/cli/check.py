@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -87,6 +88,9 @@ def check(
 def _find_problems(file: str, settings: dict[str, Any]) -> list[Problem]:
     from simswarm.scenario.shipped import find_scenario
 
+    _, equals, files = file.partition("=")
+    if equals and not os.path.exists(file) and os.path.isfile(files.partition(",")[0]):
+        raise InvalidUsage(f"check takes files without a stack name: simswarm check {files}")
     path = find_scenario(file)
     if "," in file and not path.exists():
         from simswarm.scenario.loading.load import check_merged_stacks

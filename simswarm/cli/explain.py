@@ -127,7 +127,8 @@ def _print_explanation(explanation: Explanation) -> None:
     print_text("", *format_task_path(explanation.path), "")
     decision = explanation.decision
     if decision is None:
-        print_text("  not scheduled yet: there is no leader, or the task is still new")
+        if not explanation.node:
+            print_text("  not scheduled yet: there is no leader, or the task is still new")
         return
     print_text(f"  {_describe_decision(explanation, decision)}")
     put("")

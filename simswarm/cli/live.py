@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
     from simswarm.runner.results.run import Run
+    from simswarm.scenario.loading.reading import Reading
     from simswarm.scenario.model import Scenario
 
 P = ParamSpec("P")
@@ -160,10 +161,15 @@ def check(
     Example:
         simswarm live check scenario.yaml --swarm docker
     """
+    from simswarm.live.support import check_live_support
+
     settings = build_overrides(set, env, env_file)
     options = build_live_options(swarm, engine, on, allow_privileges=allow_privileges)
-    scenario, problems = load_live_scenario(file, settings, options, _make_image_lookup(options))
-    backend = _check_backend(scenario, options)
+    reading = _read_live_scenario(file, settings)
+    backend = _check_backend(reading.scenario, options)
+    problems = check_live_support(
+        reading, options, _make_image_lookup(options), lacks_ipvs=backend["lacks_ipvs"]
+    )
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_live_support_report(file, backend, problems, len(refused))
@@ -201,11 +207,12 @@ def _check_backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     from simswarm.swarm.base.errors import Unavailable
 
     backend: dict[str, Any] = {"engine": options.engine, "reachable": True, "usable": True}
-    backend["lacks"] = []
+    backend |= {"lacks": [], "lacks_ipvs": False}
     if not options.has_hosts:
         return backend | {"text": "none: containers in memory"}
     try:
         with needed_by("simswarm live"):
+            from simswarm.live.hosts.requirements import MISSING_IPVS
             from simswarm.live.hosts.start import survey
 
         surveys = list(survey(plan_hosts(scenario, options)))
@@ -222,6 +229,7 @@ def _check_backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     return backend | {
         "text": text,
         "lacks": lacks,
+        "lacks_ipvs": any(MISSING_IPVS in machine_survey.problems for machine_survey in surveys),
         "usable": not any(lack["fatal"] for lack in lacks),
     }
 
@@ -277,13 +285,19 @@ def load_live_scenario(
         ScenarioErrors: The scenario is invalid, or uses unsupported features.
     """
     from simswarm.live.support import check_live_support
+
+    reading = _read_live_scenario(file, settings)
+    return reading.scenario, check_live_support(reading, options, has_image)
+
+
+def _read_live_scenario(file: str, settings: dict[str, Any]) -> Reading:
     from simswarm.runner.runner import require_supported_scenario
     from simswarm.scenario.loading.load import read_scenario, require_valid
     from simswarm.scenario.shipped import find_scenario
 
     reading = require_valid(*read_scenario(find_scenario(file), settings, keep_secrets=True))
     require_supported_scenario(reading.scenario)
-    return reading.scenario, check_live_support(reading, options, has_image)
+    return reading
 
 
 # ── up, down, watch ──────────────────────────────────────────────────────────────────────────
@@ -595,7 +609,19 @@ def run(
         _report_run(interrupted.run, arguments, again, out, trace)
         raise
     _report_run(finished_run, arguments, again, out, trace)
+    if folder.exists:
+        _print_running_swarm_hints(name, dir, has_hosts=options.has_hosts)
     raise typer.Exit(VERDICTS[finished_run.verdict])
+
+
+def _print_running_swarm_hints(name: str, dir: Path | None, *, has_hosts: bool) -> None:
+    """Report that a swarm has outlived its run, and print the commands to use and remove it."""
+    selector = _format_swarm_selector(name, dir)
+    parts = "privileged containers" if has_hosts else "processes"
+    print_status(f"the live swarm '{name}' and its {parts} are still running")
+    if has_hosts:
+        print_status(f'  use       eval "$(simswarm live env{selector})"')
+    print_status(f"  remove    simswarm live down{selector}")
 
 
 def _exit_if_unsupported(problems: list[Problem]) -> None:

@@ -142,4 +142,16 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         put(f"  {name:<16} {service['running']}/{service['replicas']}  {service['image']}")
         for task in service["tasks"]:
             place = f"{name}.{task['slot']}" if task["slot"] else name
-            put(f"    {place:<14} {task['node'] or '-':<6} {task['state']:<10} {task['error']}")
+            remarks = _describe_task(task, snapshot["nodes"])
+            put(f"    {place:<14} {task['node'] or '-':<6} {task['state']:<10} {remarks}")
+
+
+def _describe_task(task: dict[str, Any], nodes: dict[str, Any]) -> str:
+    """Return a task's error, and the reasons why its last reported state may be misleading."""
+    remarks = [task["error"]] if task["error"] else []
+    if task["ended"] is None:
+        if task["desired_state"] != "running":
+            remarks.append(f"desired state: {task['desired_state']}")
+        if task["node"] in nodes and (status := nodes[task["node"]]["status"]) != "ready":
+            remarks.append(f"node status: {status}")
+    return "; ".join(remarks)

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from simswarm.analysis.sweep.inputs import Input
     from simswarm.analysis.sweep.sensitivity import (
         Effect,
+        MetricChange,
         Sensitivity,
         VerdictChange,
         VerdictThreshold,
@@ -91,7 +92,9 @@ def _print_effects(name: str, seeds: int, analysis: Sensitivity, effects: list[E
     width = max(len(effect.input.path) for effect in effects)
     for effect in effects:
         now = _format_current_value(effect.input)
-        print_text(f"  {effect.input.path:<{width}}  {now:<18}  {_describe_effect(effect)}")
+        print_text(f"  {effect.input.path:<{width}}  {now:<18}  {_describe_effect(effect, seeds)}")
+    if any(effect.flips for effect in effects):
+        print_text("untested values may fail, even between values at which all seeds pass")
     skipped: dict[str, list[str]] = {}
     for skipped_input in analysis.skipped:
         skipped.setdefault(skipped_input.reason, []).append(skipped_input.path)
@@ -110,11 +113,9 @@ def _format_current_value(setting: Input) -> str:
     return value + (" (assumed)" if setting.assumed else "")
 
 
-def _describe_effect(effect: Effect) -> str:
-    from simswarm.report.sample import format_bound
-
+def _describe_effect(effect: Effect, seeds: int) -> str:
     if effect.flips:
-        return "; ".join(map(_describe_verdict_change, effect.flips))
+        return "; ".join(_describe_verdict_change(flip, seeds) for flip in effect.flips)
     if effect.verdict_change:
         return f"changes the verdict of {effect.verdict_change:.0%} of seeds"
     if not effect.tried:
@@ -122,30 +123,49 @@ def _describe_effect(effect: Effect) -> str:
     if isinstance(effect.input.now, str):
         parts = [f"no verdict changes with {' or '.join(effect.tried)}"]
     else:
-        parts = [f"no verdict changes between {effect.tried[0]} and {effect.tried[-1]}"]
+        values = plural(len(effect.tried), "value")
+        parts = [f"no verdict changes at {values} from {effect.tried[0]} to {effect.tried[-1]}"]
     count, seconds = effect.count, effect.seconds
-    if amount := round(count.amount, 1):
-        parts.append(f"'{count.expectation}' changes by up to {amount:g} ({count.quantity})")
-    if seconds.amount > MIN_TIME_CHANGE and seconds.is_lower_bound:
-        bound = format_bound(seconds.amount)
-        parts.append(
-            f"'{seconds.expectation}' changes by {bound} (a later `until` measures longer)"
-        )
-    elif seconds.amount > MIN_TIME_CHANGE:
-        parts.append(f"'{seconds.expectation}' changes by up to {seconds.amount:.1f} s")
+    if amount := round(abs(count.amount), 1):
+        parts.append(_describe_metric_change(count, f"{amount:g} ({count.quantity})", seeds))
+    if abs(seconds.amount) > MIN_TIME_CHANGE:
+        parts.append(_describe_metric_change(seconds, _format_time_change(seconds), seeds))
     return "; ".join(parts)
 
 
-def _describe_verdict_change(flip: VerdictThreshold | VerdictChange) -> str:
+def _format_time_change(change: MetricChange) -> str:
+    from simswarm.report.sample import format_bound
+
+    seconds = abs(change.amount)
+    return format_bound(seconds) if change.is_lower_bound else f"{seconds:.1f} s"
+
+
+def _describe_metric_change(change: MetricChange, amount: str, seeds: int) -> str:
+    verb = "rises" if change.amount > 0 else "falls"
+    return (
+        f"with {change.value}, '{change.expectation}' {verb} for {change.agreeing_seeds} of "
+        f"{plural(seeds, 'seed')} (median change: {amount})"
+    )
+
+
+def _describe_verdict_change(flip: VerdictThreshold | VerdictChange, seeds: int) -> str:
     from simswarm.analysis.sweep.sensitivity import VerdictChange, format_time
 
+    passed = f"{round(flip.pass_rate * seeds)} of {plural(seeds, 'seed')}"
     if isinstance(flip, VerdictChange):
-        verb = "would fail" if flip.holds_now else "would pass"
-        return f"'{flip.expectation}' {verb} with {flip.value}"
+        return f"'{flip.expectation}' passes for {passed} with {flip.value}"
     return (
-        f"'{flip.expectation}' {'passes' if flip.holds_now else 'would pass'} while it is "
-        f"{'<' if flip.below else '>'} {format_time(flip.value)}"
+        f"'{flip.expectation}' passes for all seeds at {format_time(flip.passes_at, digits=6)}, "
+        f"but for {passed} at {format_time(flip.fails_at, digits=6)}"
     )
+
+
+def _encode_flip(flip: VerdictThreshold | VerdictChange) -> dict[str, Any]:
+    from simswarm.analysis.sweep.sensitivity import VerdictChange
+
+    if isinstance(flip, VerdictChange):
+        return asdict(flip)
+    return asdict(flip) | {"passes_at": flip.passes_at / 1e9, "fails_at": flip.fails_at / 1e9}
 
 
 def _encode_effect(effect: Effect) -> dict[str, Any]:
@@ -158,13 +178,12 @@ def _encode_effect(effect: Effect) -> dict[str, Any]:
         "now": setting.median / 1e9 if isinstance(setting, DurationInput) else setting.now,
         "assumed": setting.assumed,
         "verdicts_moved": effect.verdict_change,
-        "seconds_moved": effect.seconds.amount,
+        "seconds_median_change": effect.seconds.amount,
+        "seconds_with": effect.seconds.value,
         "seconds_censored": effect.seconds.is_lower_bound,
         "of": effect.seconds.expectation,
-        "count_moved": effect.count.amount,
+        "count_median_change": effect.count.amount,
+        "count_with": effect.count.value,
         "count_of": effect.count.expectation,
-        "flips": [
-            asdict(flip) | ({} if isinstance(flip.value, str) else {"value": flip.value / 1e9})
-            for flip in effect.flips
-        ],
+        "flips": [_encode_flip(flip) for flip in effect.flips],
     }

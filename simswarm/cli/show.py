@@ -198,8 +198,15 @@ def print_footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None
         arguments: The arguments of `simswarm run` that repeat it, without a seed.
         bundle: The path of its bundle.
     """
+    from simswarm.runner.premises import JOIN_TOKEN_HINT, has_literal_join_token
+
     is_instant = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
-    print_detail("  note  this is one random run; use `sweep` for probabilities", style="dim")
+    advice = "use `sweep` for probabilities"
+    if run.scenario.hunt is not None:  # `sweep` refuses managers-only scenarios
+        advice = "use `--seed` for another"
+    elif has_literal_join_token(run.scenario):
+        advice = f"before you use `sweep`: {JOIN_TOKEN_HINT}"
+    print_detail(f"  note  this is one random run; {advice}", style="dim")
     if is_instant:
         print_detail(
             "  note  managers and agents process messages instantly in this model", style="dim"

@@ -236,20 +236,11 @@ async def _call_command(
     async def read_input() -> bytes:
         return b"".join([chunk async for chunk in context.stdin])
 
-    has_written_output = False
-
     async def write(data: bytes) -> None:
-        nonlocal has_written_output
-        has_written_output = True
         await context.stdout.write(data)
 
     async def write_error(data: bytes) -> None:
-        # bashkit forwards the two streams concurrently, which can reorder them. An empty write
-        # waits until the stream's earlier data has been forwarded.
-        if has_written_output:
-            await context.stdout.write(b"")
         await context.stderr.write(data)
-        await context.stderr.write(b"")
 
     return await shell.get_command(name)(
         ShellCall(

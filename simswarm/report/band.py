@@ -1,8 +1,8 @@
 """Plots a measurement against a parameter: the median of the runs, in a 10th-90th percentile band.
 
-A quantile has no value if too many runs are censored. The band then extends to the upper edge, and
-the line has a gap. The numbers of censored runs (`> 55 s`) and of runs without a value are shown
-above the plot, where they hide no data.
+A quantile has no value if too many runs are censored. The line or the band then has a gap. The
+numbers of censored runs (`> 55 s`) and of runs without a value are shown above the plot, where they
+hide no data.
 """
 
 from __future__ import annotations
@@ -98,20 +98,16 @@ def _draw_curve(
 ) -> None:
     colour, dash = get_line_style(number)
 
-    def compute_quantiles(share: float, unreached: float) -> list[float]:
-        quantiles = [_compute_quantile(sample, share) for sample in points.values()]
-        return [unreached if value == inf else value for value in quantiles]
+    def compute_quantiles(share: float) -> list[float]:
+        quantiles = [sample.quantile(share) for sample in points.values()]
+        return [nan if value is None else value for value in quantiles]
 
     positions = list(points)
-    lowest = [
-        height if (bound := sample.quantile_bound(0.1)) is None else min(bound, top)
-        for height, sample in zip(compute_quantiles(0.1, top), points.values(), strict=True)
-    ]
     axes.fill_between(
-        positions, lowest, compute_quantiles(0.9, top), color=colour, alpha=0.15, lw=0
+        positions, compute_quantiles(0.1), compute_quantiles(0.9), color=colour, alpha=0.15, lw=0
     )
     axes.plot(
-        positions, compute_quantiles(0.5, nan), color=colour, linestyle=dash, marker="o", label=name
+        positions, compute_quantiles(0.5), color=colour, linestyle=dash, marker="o", label=name
     )
     for position, sample in points.items():
         if sample.size >= MIN_RUNS_FOR_INTERVAL:
@@ -137,14 +133,6 @@ def _annotate_unknown_runs(
                 ha="center",
                 va="bottom",
             )
-
-
-def _compute_quantile(sample: Sample, share: float) -> float:
-    """Return a quantile: infinity if it is censored, or NaN if the sample is empty."""
-    if not sample.size:
-        return nan
-    value = sample.quantile(share)
-    return inf if value is None else value
 
 
 def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:

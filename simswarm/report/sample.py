@@ -158,7 +158,7 @@ def build_censoring_notes(samples: Iterable[Sample]) -> list[str]:
     """Return a footnote that explains the `> N s` notation, or [] if no value is censored."""
     if not any(sample.waited for sample in samples):
         return []
-    return ["> N s: still unknown when the run ended; set a later `until` to measure longer"]
+    return ["> N s: still unknown when the run ended; a later `until` helps unless it was stuck"]
 
 
 def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[Limit]) -> float:

@@ -25,10 +25,12 @@ from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.report.left_data import LeftBehindDataFinder
+from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import SecretNarrator, ServiceNarrator, describe_convergence
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -78,15 +80,15 @@ class Line:
 class Story:
     """Converts a stream of trace records to story lines."""
 
-    def __init__(self, *, raft_alone: bool = False) -> None:
+    def __init__(self, scenario: Scenario | None = None) -> None:
         """Create an empty story.
 
         Args:
-            raft_alone: True if the records come from a Raft-only hunt, which has no swarm and no
-                tasks. Times are then shown with millisecond precision.
+            scenario: The scenario of the run. A managers-only scenario has no swarm and no tasks,
+                and its times are shown with millisecond precision.
         """
         self.lines: list[Line] = []
-        self._raft_alone = raft_alone
+        self._raft_alone = scenario is not None and scenario.hunt is not None
         self._services = ServiceNarrator(self._add_line)
         self._secrets = SecretNarrator(self._add_editable_line)
         self._data = LeftBehindDataFinder()
@@ -109,11 +111,14 @@ class Story:
         self._network_faults: set[int] = set()
         """The ids of the network faults that have not been healed as a whole."""
         self._nodes: set[str] = set()
-        self._up = raft_alone
+        self._up = self._raft_alone
         self._repeat_counts: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
         self._handlers = self._build_handlers()
+        if scenario is not None and self._raft_alone:
+            narrator = MembershipNarrator(scenario, self._add_editable_line)
+            self._handlers["raft.member"] = narrator.on_record
 
     def _build_handlers(self) -> dict[str, Callable[[TraceRecord], None]]:
         """Return the handler of each record kind."""
@@ -230,6 +235,8 @@ class Story:
 
     def _on_network_heal(self, record: TraceRecord) -> None:
         """Report what has healed, which may be only a part of the network."""
+        if self._raft_alone and not self._network_faults:
+            return  # The recovery phase always heals the network, even an intact one.
         text, targets = SENTENCES[record.kind](record), record.get("targets")
         if groups := record.get("groups"):
             text += " between " + " and ".join(group.replace(",", " ") for group in groups)
@@ -476,8 +483,7 @@ class Story:
             self._members[subject] = None
         else:
             self._members.pop(subject, None)
-        is_founder = self._raft_alone and record.t == 0
-        if self._up and not is_founder:
+        if self._up:
             managers = plural(len(self._members), "manager")
             change = (
                 f"joins the Raft group: {managers}"

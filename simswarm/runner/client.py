@@ -71,6 +71,8 @@ class ClientRequest:
     """Called with the result of the last attempt."""
     on_attempt: Callable[[str, Instant, str], None] | None = None
     """Called after every attempt with the node, the time, and the error (empty for a success)."""
+    on_result: Callable[[Value, Result], None] | None = None
+    """Called with each request that the command has sent, and its response."""
     event: str | None = None
     host: str | None = None
     """The node to send the command to, or None for any running manager."""
@@ -155,8 +157,11 @@ class Clients:
         result: Result | None,
     ) -> None:
         if result is not None:
+            exchange = make_exchange(result)
             if self.on_response is not None:
-                self.on_response(make_exchange(result))
+                self.on_response(exchange)
+            if attempt.request.on_result is not None:
+                attempt.request.on_result(exchange.request, result)
             self._continue_command(attempt, attempt.conversation.on_result(result))
             return
         attempt.request.undecided |= not attempt.was_down

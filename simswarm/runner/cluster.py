@@ -263,8 +263,8 @@ class Cluster:
             if self._runner.end >= end:
                 why = "a patch is still in progress" if patches.under_way else ""
                 raise NotConverged(f"not converged: {why or convergence.explain_unconverged()}")
-            since, now = convergence.since, self._runner.end
-            remaining = SECOND if since is None else since + convergence.monitor - now
+            confirmed = convergence.get_confirmation_time()
+            remaining = SECOND if confirmed is None else confirmed - self._runner.end
             self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
 
     # ── docker commands ──────────────────────────────────────────────────────────────────────

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import combinations, product
 from typing import Any, NamedTuple, assert_never
 
 from simswarm.docker.client import Done, operations
@@ -47,8 +48,11 @@ from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.objects import UpdateState
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.pki.tokens import without_secrets
+from simswarm.swarm.wire.control import Result, ServiceResult, UpdateService
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
 from simswarm.worlds.sim.world import World
@@ -56,6 +60,7 @@ from simswarm.worlds.sim.world import World
 LOG_DIRECTORIES = ("wal/", "snap/")
 """The directories of a manager's Raft log and snapshots."""
 CANNOT_RESTART_MESSAGE = "{} can't restart: a manager that has lost its disk must rejoin the swarm"
+NOTHING_TO_HEAL = "no matching partition or link fault is active: heal does nothing"
 
 
 class UndoAction(NamedTuple):
@@ -243,10 +248,12 @@ class EventExecutor:
         remarks: Sequence[str] = (),
         *,
         idle: str | bool = False,
+        is_redundant: bool = False,
     ) -> None:
         """Record an event's execution in the trace, and report any `remarks` as a warning.
 
         If the event has no effect, `idle` is the reason, or True to use the remarks as the reason.
+        That leaves the run undecided, unless it `is_redundant`: there was no fault for it to end.
         """
         remark = "; ".join(remarks) or None
         if remark is not None:
@@ -263,8 +270,7 @@ class EventExecutor:
         if reason and not is_already_active and not isinstance(event.action, actions.Note):
             if not event.may_fail:
                 self.failures.setdefault(self._number, reason)
-            # `restart: all` is a common way to end whatever crashes there were, if any.
-            if not (nodes and isinstance(event.action, actions.Restart | actions.Resume)):
+            if not is_redundant:
                 self._firing.missed = self._firing.missed or reason
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
@@ -301,6 +307,8 @@ class EventExecutor:
         self._record_firing(event, nodes, request.method, remarks, idle=idle)
         if idle:
             return UndoAction()
+        if isinstance(action, actions.Update) and not self._has_unfinished_update(action.service):
+            request.on_result = partial(self._check_update, self._number, event, self._firing)
         self._send_request(event, request)
         if not isinstance(action, actions.Drain | actions.PauseNode):
             return UndoAction(nodes)
@@ -309,17 +317,43 @@ class EventExecutor:
         end.event = event.id
         return UndoAction(nodes, partial(self._clients.ask, end))
 
+    def _has_unfinished_update(self, name: str) -> bool:
+        """Return True if a rollout is paused or in progress; any update then starts it again."""
+        service = self._view.committed.services_by_name.get(name)
+        status = None if service is None else service.update
+        finished = UpdateState.COMPLETED, UpdateState.ROLLBACK_COMPLETED
+        return status is not None and status.state not in finished
+
+    def _check_update(
+        self, number: int, event: Event, firing: Firing, request: Value, result: Result
+    ) -> None:
+        """Mark an `update` event as having had no effect if it left the service's spec as it is."""
+        if not isinstance(request, UpdateService) or not isinstance(result, ServiceResult):
+            return
+        spec = result.service.spec
+        if spec != result.service.previous_spec or self.log.has_taken_effect(number):
+            return
+        firing.missed = (
+            f"the update changed nothing in {spec.name}; "
+            "to replace its tasks anyway, add 'force: true'"
+        )
+        self._add_warning(event, firing.missed)
+        if not event.may_fail:
+            self.failures.setdefault(number, firing.missed)
+
     def _send_request(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
         command = self._firing.start_command(f"docker {without_secrets(request.method)}")
         request.on_attempt = command.record_attempt
         if request.retry is None:
             self.commands_sent[self._number] += 1
-            request.on_done = partial(self._on_command_done, self._number, event)
+            request.on_done = partial(self._on_command_done, self._number, event, self._firing)
         self._clients.ask(request)
 
-    def _on_command_done(self, number: int, event: Event, done: Done) -> None:
+    def _on_command_done(self, number: int, event: Event, firing: Firing, done: Done) -> None:
         self.commands_ended[number] += 1
+        if event.update and firing.missed and event.id and not event.may_fail:
+            self._view.action_results.idle[event.id] = firing.missed
         for image in find_unpinned_images(done.warnings):
             self._add_warning(
                 event, f"image {image} could not be accessed on a registry to record its digest"
@@ -442,8 +476,11 @@ class EventExecutor:
         elif idle:
             state = f"{'are' if len(idle) > 1 else 'is'} {current_state}"
             remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
+        is_idle = not affected and not switches
+        # `restart: all` is a common way to end whatever crashes there were, if any.
+        is_redundant = bool(nodes) and isinstance(action, actions.Restart | actions.Resume)
         self._record_firing(
-            event, nodes or switches, "", remarks, idle=not affected and not switches
+            event, nodes or switches, "", remarks, idle=is_idle, is_redundant=is_redundant
         )
         for switch in switches:
             world.set_power(switch, is_on=event.verb == "restart")
@@ -685,26 +722,57 @@ class EventExecutor:
 
     def _heal_network(self, event: Event, action: actions.Heal) -> UndoAction:
         if action.event is not None:
-            self._record_firing(event, (), f"heal {action.event}")
-            self._heal_faults(
-                [id for id, cause in self._faults.items() if cause.id == action.event]
-            )
+            faults = [id for id, cause in self._faults.items() if cause.id == action.event]
+            self._record_heal(event, (), f"heal {action.event}", has_effect=bool(faults))
+            self._heal_faults(faults)
         elif action.groups is not None:
             sides = self._resolve_partition_groups(action.groups)
-            self._record_firing(event, (), f"heal {_format_groups(sides)}")
-            for ends in (sides, *self._find_cut_links(action.groups)):
+            cuts = (sides, *self._find_cut_links(action.groups))
+            pairs = (pair for ends in cuts for pair in combinations(ends, 2))
+            has_effect = any(self._has_fault_between(*pair) for pair in pairs)
+            self._record_heal(event, (), f"heal {_format_groups(sides)}", has_effect=has_effect)
+            for ends in cuts:
                 self._world.heal_groups(ends)
         elif action.target is not None:
             switches = find_named_switches(self._world.topology, action.target)
             nodes = self._resolve_nodes(action.target, "target") + switches
             remarks = self._describe_missing_nodes(event, nodes, action.target)
-            self._record_firing(event, nodes, "", remarks, idle=not nodes)
-            if set(nodes) >= set(self._view.nodes):
+            if not nodes:
+                self._record_firing(event, nodes, "", remarks, idle=True)
+            elif set(nodes) >= set(self._view.nodes):
+                # `heal: all` ends whatever faults there were, if any, so it always counts.
+                remarks += [] if self._faults else [NOTHING_TO_HEAL]
+                self._record_firing(event, nodes, "", remarks)
                 self._faults.clear()
                 self._world.heal()
-            elif nodes:
+            else:
+                topology = self._world.topology
+                others = (*self._view.nodes, *topology.racks, *topology.switches)
+                has_effect = self._has_fault_between(nodes, others)
+                self._record_heal(event, nodes, "", remarks, has_effect=has_effect)
                 self._world.heal_nodes(nodes)
         return UndoAction()
+
+    def _record_heal(
+        self,
+        event: Event,
+        nodes: Sequence[str],
+        text: str,
+        remarks: Sequence[str] = (),
+        *,
+        has_effect: bool,
+    ) -> None:
+        remarks = remarks if has_effect else [*remarks, NOTHING_TO_HEAL]
+        self._record_firing(event, nodes, text, remarks, idle=not has_effect, is_redundant=True)
+
+    def _has_fault_between(self, first: Sequence[str], second: Sequence[str]) -> bool:
+        """Return True if a network fault affects a link between two groups of nodes or switches."""
+        return any(
+            self._world.is_fault_active(id, ends)
+            for id in self._faults
+            for ends in product(first, second)
+            if ends[0] != ends[1]
+        )
 
     def _register_link_faults(
         self, event: Event, faults: Sequence[int], links: Sequence[Sequence[Sequence[str]]]

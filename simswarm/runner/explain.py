@@ -105,10 +105,10 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[st
 
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
     """Return the leader's scheduling decision for a pending task, or None if there is none."""
-    nodes = [host.node for host in runner.world.hosts.values()]
-    managers = [node.manager for node in nodes if isinstance(node, Node) and node.manager]
-    leader = next((manager for manager in managers if manager.is_leader), None)
-    if leader is None:
+    # A deposed leader behind a partition still considers itself the leader, so the term decides.
+    host = runner.world.hosts.get(runner.simulation.view.truth.leader)
+    leader = host.node.manager if host is not None and isinstance(host.node, Node) else None
+    if leader is None or not leader.is_leader:
         return None
     task = leader.store.get(Task, id)
     if task is None or task.status.state != TaskState.PENDING:

@@ -25,6 +25,11 @@ from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.trace import TraceRecord
 
 MAY_FAIL_HINT = "if that is intended, add 'may_fail: true' to the event"
+JOIN_TOKEN_HINT = (
+    "a literal join token is valid only for one seed; replace it with "
+    "`$(docker swarm join-token -q worker)`, or `manager`, and delete any `x-digest`"
+)
+_FOREIGN_TOKEN_ERROR = "remote CA does not match fingerprint"
 
 
 class UnmetPremise(NamedTuple):
@@ -36,6 +41,7 @@ class UnmetPremise(NamedTuple):
         message: The reason.
         event: The index of the event among the scenario's events; None for other premises.
         line: The line of the event in the scenario file; 0 if unknown.
+        may_be_intended: False if `may_fail` would only hide a mistake in the scenario.
     """
 
     name: str
@@ -43,6 +49,7 @@ class UnmetPremise(NamedTuple):
     message: str
     event: int | None = None
     line: int = 0
+    may_be_intended: bool = True
 
     def __str__(self) -> str:
         return f"{self.name}: {self.message}"
@@ -50,7 +57,9 @@ class UnmetPremise(NamedTuple):
     @property
     def advice(self) -> str:
         """The message for the user; for a failed event, it also suggests `may_fail: true`."""
-        return self.message if self.event is None else f"{self.message} ({MAY_FAIL_HINT})"
+        if self.event is None or not self.may_be_intended:
+            return self.message
+        return f"{self.message} ({MAY_FAIL_HINT})"
 
 
 def find_unintended_failures(
@@ -61,6 +70,7 @@ def find_unintended_failures(
 ) -> Iterator[UnmetPremise]:
     """Yield an `UnmetPremise` for each failed event that the scenario didn't allow to fail."""
     passed = [checker for checker in checkers if checker.verdict == "pass"]
+    may_be_intended = True
     for failure in failures:
         event, number = failure.event, failure.number
         is_allowed = failure.cause == "command" and (
@@ -68,8 +78,19 @@ def find_unintended_failures(
             or any(_has_checked_failure_response(checker, failure, trace) for checker in passed)
         )
         if not event.may_fail and not is_allowed:
-            name = format_event_name(event, number)
-            yield UnmetPremise(name, failure.cause, failure.reason, number, event.line)
+            name, message = format_event_name(event, number), failure.reason
+            if may_be_intended and _FOREIGN_TOKEN_ERROR in message:
+                message += f" ({JOIN_TOKEN_HINT})"
+                may_be_intended = False  # Later events fail because the node is missing.
+            yield UnmetPremise(name, failure.cause, message, number, event.line, may_be_intended)
+
+
+def has_literal_join_token(scenario: Scenario) -> bool:
+    """Return True if a command that must succeed contains the join token of one seed."""
+    return any(
+        event.docker is not None and "SWMTKN-" in event.docker.command and not event.may_fail
+        for event in scenario.events
+    )
 
 
 def format_event_name(event: Event, index: int) -> str:

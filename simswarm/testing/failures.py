@@ -150,9 +150,10 @@ def _replay_and_save(scenario: Path, bundle: Path, command: str, *, by_check: bo
         return SavedRun(
             scenario, None, again, f"the scenario raises {type(error).__name__}: {error}"
         )
-    return SavedRun(
-        scenario, bundle, again if by_check and finished_run.verdict == "fail" else command
-    )
+    if by_check and finished_run.verdict != "pass":
+        return SavedRun(scenario, bundle, again if finished_run.verdict == "fail" else command)
+    remark = "the replay shows only the run, not the test's failed assertion, so it may say PASS"
+    return SavedRun(scenario, bundle, command, remark)
 
 
 def get_runs_directory(config: Any) -> Path:

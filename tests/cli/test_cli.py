@@ -260,6 +260,13 @@ def test_replay_to_a_moment_shows_the_state_there(cli):
     assert found["nodes"]["w1"]["up"] is False
 
 
+@pytest.mark.slow
+def test_replay_to_a_moment_marks_the_tasks_of_a_lost_node(cli):
+    cli("run", "tiny.yaml", "-q", "--until", "40s")
+    out = cli("replay", "last", "--to", "35s", "-q")[1]
+    assert "running    desired state: shutdown; node status: down" in out
+
+
 def test_a_bundle_of_another_model_version_gets_a_warning(cli, here, monkeypatch):
     from simswarm.runner.results import result
 

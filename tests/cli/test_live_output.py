@@ -28,6 +28,25 @@ def test_a_missing_swarm_is_reported_as_json(command, capsys):
     assert "absent" in result["error"]
 
 
+@pytest.mark.parametrize("command", ["env", "down"])
+def test_the_error_for_a_missing_swarm_names_the_existing_swarms(command, capsys):
+    StateFolder("other").create("none")
+    assert run_json(capsys, command)[1]["error"].endswith("choose one with --name: other")
+
+
+@pytest.mark.slow
+def test_a_kept_swarm_is_reported_with_the_command_that_removes_it(capsys):
+    cluster = "{managers: 1, workers: 0, raft: {tick: 100ms}}"
+    Path("a.yaml").write_text(f"simswarm: 1\ncluster: {cluster}\nuntil: 100ms\n")
+    try:
+        run(["live", "run", "a.yaml", "--engine", "none", "--keep", "--name", "kept"])
+    finally:
+        run(["live", "down", "--name", "kept"])
+    status = capsys.readouterr().err
+    assert "the live swarm 'kept' and its processes are still running" in status
+    assert "simswarm live down --name kept" in status
+
+
 def test_a_refused_scenario_is_reported_as_json_with_its_problems(capsys):
     Path("a.yaml").write_text("simswarm: 1\nevents: [{at: 1s, memory: {target: m1, used: 1g}}]")
     code, result = run_json(capsys, "run a.yaml --engine none")

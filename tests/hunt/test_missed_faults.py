@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.files.problems import ScenarioErrors
 from simswarm.hunt import planfile
 from simswarm.hunt.raft.plan import Crash, Plan
 from simswarm.hunt.raft.run import PASSED, play
@@ -88,3 +89,49 @@ def test_a_generated_plan_and_its_file_pass_with_a_warning_if_a_fault_has_no_tar
     run = simswarm.run(planfile.write(planfile.Finding(plan)))
     assert run.verdict == "pass"
     assert run.result["warnings"] == ["event 1 (crash) had no effect: there was no leader at 10ms"]
+
+
+def request(action: str) -> str:
+    return f"{{at: 700ms, raft: {{do: {action}}}}}"
+
+
+ISOLATED = "{at: 690ms, partition: leader}"
+
+
+@pytest.mark.parametrize(
+    ("events", "reason"),
+    [
+        ([request("transfer, target: m4")], "didn't take over"),
+        ([request("transfer, target: leader")], "didn't take over"),
+        (["{at: 0s, crash: m2}", request("transfer, target: m2")], "didn't take over"),
+        ([request("campaign, target: m4")], "started no election"),
+        ([request("campaign, target: leader")], "started no election"),
+        ([request("rotate_key, target: m1")], "x-hunt.encrypted"),
+        (["{at: 10ms, raft: {do: write, target: m1}}"], "accepted no write"),
+        ([ISOLATED, request("demote, target: leader")], "never committed"),
+    ],
+)
+def test_a_request_that_raft_does_not_carry_out_leaves_the_run_undecided(events, reason):
+    text = scenario(*events, settings="spares: 1").replace("phase: 1s", "phase: 1s500ms")
+    run = simswarm.run(text)
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.event) == ("undecided", len(events) - 1)
+    assert reason in premise.message
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        ["{at: 0s, raft: {do: campaign, target: m1}}", request("transfer, target: m2")],
+        [request("rotate_key, target: m1")],
+        [ISOLATED, request("write, target: leader")],
+    ],
+)
+def test_a_run_whose_request_is_carried_out_passes(events):
+    run = simswarm.run(scenario(*events, settings="encrypted: true"))
+    assert (run.verdict, run.result["warnings"]) == ("pass", [])
+
+
+def test_a_request_without_a_target_is_refused_with_a_hint():
+    with pytest.raises(ScenarioErrors, match="target: leader"):
+        simswarm.run(scenario(request("rotate_key")))

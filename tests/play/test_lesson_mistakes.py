@@ -21,6 +21,8 @@ from tests.play.student import take_lesson
         ("scaling", 2, "web=6", "web=7"),
         ("scaling", 3, "web=3", "web=0"),
         ("scaling", 4, "--reserve-cpu", "--limit-cpu"),
+        ("scaling", 4, "--reserve-cpu 3", "--reserve-cpu 30"),
+        ("scaling", 5, "sleep 5", "docker service scale -d big=5; sleep 5"),
         ("failover", 4, "node4", "node3"),
         ("placement", 1, "--replicas 4", "--replicas 5"),
         ("placement", 4, "--placement-pref spread=node.labels.zone", ""),

@@ -109,6 +109,7 @@ def test_a_failed_command_prints_why_with_status_1(line, error):
 
 def test_the_same_script_prints_the_same_bytes():
     script = TICKER + (
+        "docker pull alpine\n"  # Otherwise `docker run` writes to two streams, in no fixed order.
         "docker run -d --name own alpine sh -c 'while true; do echo a; sleep 0.3; done'\n"
         "sleep 5\ndocker service scale tick=2\n"
         "docker logs -t own\ndocker logs -t $ID\ndocker inspect own $ID\ndocker images\n"

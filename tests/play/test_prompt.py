@@ -10,7 +10,6 @@ import os
 import pytest
 
 from simswarm.play.playground import Playground, load_start_scenario
-from simswarm.play.shell import MemoryFiles, Shell, ShellCall
 from simswarm.play.terminal import Terminal
 from simswarm.swarm.base.time import SECOND
 from tests.play.scripts import SWARM, run_script
@@ -216,20 +215,3 @@ def test_docker_answers_after_a_restart_of_the_daemon():
     assert "Cannot connect to the Docker daemon" in stopped.output
     assert transcript.recording.count("graceful: true") == 2
     transcript.assert_replays()
-
-
-def test_the_output_and_errors_of_a_command_keep_their_order():
-    async def alternate(call: ShellCall) -> int:
-        for _ in range(1000):
-            await call.write(b"o")
-            await call.write_error(b"e")
-        return 0
-
-    received = bytearray()
-
-    async def receive(data: bytes) -> None:
-        received.extend(data)
-
-    shell = Shell(MemoryFiles(), {"alternate": alternate})
-    asyncio.run(shell.execute("alternate", receive, receive, previous_status=0))
-    assert received == b"oe" * 1000

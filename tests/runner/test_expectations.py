@@ -30,6 +30,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, ServiceSpec, TaskSpec
 from simswarm.swarm.store import Created, Updated
+from simswarm.worlds.sim.network.faults import Condition, LinkFault
 
 
 class World:
@@ -41,6 +42,13 @@ class World:
 
     def is_cut(self, a, b):
         return (a in self.cut) != (b in self.cut)
+
+    def get_link_condition(self, a, b, kind):
+        return Condition(self.is_cut(a, b), LinkFault())
+
+    @property
+    def has_network_faults(self):
+        return bool(self.cut)
 
 
 class Stage:

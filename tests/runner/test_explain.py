@@ -39,6 +39,19 @@ def test_every_placement_explained_is_the_one_that_was_made(name: str) -> None:
         assert chosen == [record.get("assigned")]
 
 
+@pytest.mark.slow
+def test_a_placement_is_explained_while_a_deposed_leader_is_paused(tmp_path: Path) -> None:
+    file = tmp_path / "paused.yaml"
+    file.write_text(
+        "simswarm: 1\ncluster: {managers: 3, workers: 0}\nuntil: 45s\n"
+        "stack: {services: {web: {image: 'web:1'}}}\n"
+        "events: [{at: 1s, pause: leader}, {at: 40s, scale: {web: 2}}]\n"
+    )
+    found = explain_task(load_scenario(file, runnable=True), "web.2", 45 * 10**9)
+    assert found.decision is not None
+    assert [one.node for one in found.decision.candidates if one.chosen] == [found.node]
+
+
 def test_waiting_task_is_explained_filter_by_filter(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -14,6 +14,14 @@ until the next has fewer tasks, and switches to round-robin only after reaching 
     tasks on nodes a, b, c         0  0  5
     after six more                 1  5  5
 
+A branch that can't take its share, such as that of an unlabeled manager which a constraint
+excludes, has a similar effect. Swarm divides the rest in another pass, by the counts from before
+the first pass, so the same branch can get the remainder twice:
+
+    tasks in branches a, b, none   0  0  0
+    after a pass with four tasks   2  1  0
+    after the second pass          3  1  0
+
 Invariants:
     I1. Work is O(changed), and O(nodes) for an entry that assigns tasks of a service.
 
@@ -23,8 +31,9 @@ The eligibility of nodes is checked in `placement.py`.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Mapping, Sequence
+from math import ceil
 
 from simswarm.check.swarm.committed_history import (
     CommittedHistory,
@@ -166,10 +175,10 @@ class TasksAreSpreadEvenly(HistoryInvariant):
                 chosen_branch
             ] - 2 or not self._is_node_eligible(id, task):
                 continue
-            if depth <= len(levels) and tree.counts[
-                chosen_branch
-            ] <= self._compute_max_branch_tasks(tree, chosen_branch, task):
-                continue
+            if depth <= len(levels):
+                limit = self._compute_max_branch_tasks(tree, chosen_branch, task, tasks)
+                if tree.counts[chosen_branch] <= limit:
+                    continue
             if depth > len(levels) and self._is_explained_by_placement_order(chosen, id, tasks):
                 continue
             self.fail(
@@ -245,32 +254,41 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         return len(self._get_failure_times(task, node_id)) >= MAX_RECENT_FAILURES
 
     def _compute_max_branch_tasks(
-        self, tree: _PreferenceTree, chosen_branch: Branch, task: Task
+        self,
+        tree: _PreferenceTree,
+        chosen_branch: Branch,
+        task: Task,
+        new_tasks_by_node: Mapping[str, Sequence[Task]],
     ) -> int:
         """Return the maximum number of tasks that a branch of the preference tree may have.
 
         Swarm divides the tasks among the branches that it considers available, and fills each
-        branch up to its share.
+        branch up to its share. Each branch without an eligible node can cause another pass.
         """
         eligible_by_branch: dict[Branch, bool] = {chosen_branch: True}
+        new_counts: Counter[Branch] = Counter()
         for id in self._history.nodes:
             branch_path = tree.get_branch(id, len(chosen_branch))
+            new_counts[branch_path] += len(new_tasks_by_node.get(id, ()))
             if branch_path[:-1] == chosen_branch[:-1] and not eligible_by_branch.get(branch_path):
                 eligible_by_branch[branch_path] = self._is_node_eligible(id, task)
         recently_ended = sum(
             1 for at in self._last_task_end.values() if self._history.is_recent(at)
         )
-        all_counts = [tree.counts[branch_path] for branch_path in eligible_by_branch]
-        eligible_counts = [
-            tree.counts[branch_path]
-            for branch_path, is_eligible in eligible_by_branch.items()
-            if is_eligible
-        ]
-        # -(-a // b) is division that rounds up.
-        return max(
-            -(-(sum(counts) + recently_ended) // len(counts))
-            for counts in (all_counts, eligible_counts)
+        counts = {branch: tree.counts[branch] for branch in eligible_by_branch}
+        eligible = [count for branch, count in counts.items() if eligible_by_branch[branch]]
+        unusable = [count for branch, count in counts.items() if not eligible_by_branch[branch]]
+        # An unusable branch counts as available until Swarm tries it, and can raise the share.
+        ordered = eligible + sorted(unusable, reverse=True)
+        share = max(
+            ceil((sum(ordered[:available]) + recently_ended) / available)
+            for available in range(len(eligible), len(ordered) + 1)
         )
+        # Each further pass can again give the branch its initial deficit, and a remainder of one.
+        before = {branch: count - new_counts[branch] for branch, count in counts.items()}
+        deficit = max(before.values()) - before[chosen_branch]
+        # A branch that got a single task was served only once.
+        return share + min(len(unusable) * (deficit + 1), new_counts[chosen_branch] - 1)
 
     def _is_node_eligible(self, node_id: str, task: Task) -> bool:
         """Return True if the scheduler could have chosen this node, even with stale state."""

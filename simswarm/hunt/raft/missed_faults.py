@@ -16,6 +16,8 @@ from simswarm.hunt.raft.plan import (
     ANY,
     BadClock,
     BadDisk,
+    Burst,
+    Campaign,
     Change,
     Corrupt,
     CrashOnEvent,
@@ -28,7 +30,9 @@ from simswarm.hunt.raft.plan import (
     Plan,
     Replay,
     Reset,
+    Rotate,
     Slow,
+    Transfer,
 )
 from simswarm.swarm.base.effects import Effect, Send
 from simswarm.swarm.base.time import MILLISECOND, format_duration
@@ -157,7 +161,21 @@ def _explain_missing_effect(fault: Fault) -> str:
         case Replay():
             return "no message was delivered again during the fault phase"
         case Change():
-            return "no leader accepted the change in time"
+            return "no leader accepted the change in time, or it was never committed"
+        case Transfer():
+            return (
+                "the target didn't take over the leadership; it must be a voter that is up, "
+                "reachable and not the leader already"
+            )
+        case Campaign():
+            return (
+                "the target started no election; it must be a voter that is up, isn't the leader "
+                "and isn't bound by a read lease"
+            )
+        case Rotate():
+            return "no key was rotated; the target must be up, and x-hunt.encrypted must be true"
+        case Burst():
+            return "the target accepted no write; it must be the leader"
         case Isolate():
             return "no member was left on the other side of the partition"
         case Pause():

@@ -24,7 +24,7 @@ from operator import call
 from simswarm.hunt.raft.member_inspector import MemberInspector
 from simswarm.hunt.raft.missed_faults import FaultTracker, is_only_a_filter
 from simswarm.hunt.raft.node import HaltedMember, MemberBooter, OperatorRequests
-from simswarm.hunt.raft.operator import Operator
+from simswarm.hunt.raft.operator import Operator, Request
 from simswarm.hunt.raft.plan import (
     ANY,
     FAILING_SHARE,
@@ -132,7 +132,7 @@ class Nemesis:
             self.tracker.record_missing_leader(fault)
         fired_before = self.fired.total()
         self._begin_fault(fault)
-        if self.fired.total() > fired_before and not _awaits_message(fault):
+        if self.fired.total() > fired_before and not _has_delayed_effect(fault):
             self.tracker.record_effect(fault)
 
     def _begin_fault(self, fault: Fault) -> None:
@@ -534,8 +534,8 @@ def _needs_leader_now(fault: Fault) -> bool:
     return isinstance(fault, Transfer) or LEADER in list_targets(fault)
 
 
-def _awaits_message(fault: Fault) -> bool:
-    """Return True if a fault has an effect only once a matching message is sent."""
+def _has_delayed_effect(fault: Fault) -> bool:
+    """Return True if a fault awaits a matching message, or a member that carries it out."""
     if isinstance(fault, Link):
         return bool(fault.drop) and is_only_a_filter(fault)
-    return isinstance(fault, Replay)
+    return isinstance(fault, Replay | Request)

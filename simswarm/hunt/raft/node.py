@@ -17,10 +17,11 @@ The invariants of a hunt are checked in `oracles.py`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, get_args
 
 from simswarm.hunt.raft.kv_state_machine import (
+    BURST_CLIENT,
     EXPIRED,
     GET,
     OPERATOR,
@@ -51,7 +52,16 @@ from simswarm.swarm.base.time import MILLISECOND, Now
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.defaults import WAL_SEGMENT_BYTES
-from simswarm.swarm.raft import Entry, EntryKind, RaftConfig, RaftMessage, ReadState, SoftState
+from simswarm.swarm.raft import (
+    Entry,
+    EntryKind,
+    RaftConfig,
+    RaftMessage,
+    ReadState,
+    Role,
+    SoftState,
+    TimeoutNow,
+)
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, decode_change, member_ids
 from simswarm.swarm.raft.membership import change as changed
 from simswarm.swarm.raft.messages import Membership
@@ -79,13 +89,24 @@ class Proposal(NamedTuple):
 
 
 class OperatorRequests:
-    """Tracks the proposed membership changes and cancelled admin requests of a run."""
+    """Tracks which admin requests of a run were proposed, carried out or cancelled."""
 
     def __init__(self) -> None:
         self.proposals: list[Proposal] = []
         """Changes of membership that leaders have appended, whether they were committed or not."""
         self.cancelled = 0
         """Requests up to this number are refused, even if they arrive later."""
+        self.on_effect: dict[int, Callable[[], None]] = {}
+        """Number of a request → the function to call once it has been carried out."""
+        self.changes: dict[tuple[int, int], int] = {}
+        """Index and term of a proposed membership change → the number of its request."""
+        self.transfers: dict[str, int] = {}
+        """Member → the number of the last accepted request to make it the leader."""
+
+    def report_effect(self, number: int | None) -> None:
+        """Report that the request with this number, if any, has been carried out."""
+        if number in self.on_effect:
+            self.on_effect.pop(number)()
 
 
 class HuntNode:
@@ -122,6 +143,8 @@ class HuntNode:
         """Number of the last read that was requested before this step."""
         self._session_life = plan.session_life
         self._encrypted = plan.encrypted
+        self._transfer_term = 0
+        """The term of the last election that this member started because a leader told it to."""
         settings = _build_settings(plan, config, pre_vote=pre_vote)
         self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
         self.raw = self.consensus.raw
@@ -177,6 +200,8 @@ class HuntNode:
         message: Any = codec.decode(delivery.frame)
         if type(message) in _RAFT:
             self.consensus.receive(delivery.source, message)
+            if type(message) is TimeoutNow and self.raw.raft.term == message.term + 1:
+                self._transfer_term = self.raw.raft.term
         elif isinstance(message, TransportMessage):
             self.consensus.receive_transport(delivery.source, message)
 
@@ -201,6 +226,8 @@ class HuntNode:
             self._redirect_to_leader(call.id)
         else:
             self._waiting[index] = (self.raw.raft.term, call.id)
+            if command.client == BURST_CLIENT:
+                self._operator_requests.report_effect(command.number)
 
     def _redirect_to_leader(self, call: int) -> None:
         leader = self.consensus.leader
@@ -217,6 +244,8 @@ class HuntNode:
         """Apply a committed entry to the key-value store, and respond to its client."""
         registers, data = self.registers, entry.data
         if not data or entry.kind is not EntryKind.NORMAL:
+            requests = self._operator_requests
+            requests.report_effect(requests.changes.get((entry.index, entry.term)))
             registers.skip(entry.index)
             self.applied.append(AppliedEntry(entry, None, None))
             return
@@ -247,7 +276,10 @@ class HuntNode:
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
     def on_soft_state(self, soft: SoftState) -> None:
-        """Ignore role and leader changes; clients get their responses when entries are applied."""
+        """Report a leadership transfer to this member once it has won the election."""
+        if soft.role is Role.LEADER and soft.term == self._transfer_term:
+            requests = self._operator_requests
+            requests.report_effect(requests.transfers.get(self.config.name))
 
     def on_read(self, state: ReadState) -> None:
         """Serve a read from the applied state, or refuse it if it has failed."""
@@ -276,31 +308,40 @@ class HuntNode:
 
     def _on_operator_request(self, call: int, request: Command) -> None:
         """Handle an admin request, such as a membership change or a leadership transfer."""
-        if request.number <= self._operator_requests.cancelled:
+        requests, raft = self._operator_requests, self.raw.raft
+        if request.number <= requests.cancelled:
             self._redirect_to_leader(call)
             return
         match request.op:
             case "change":
-                self._propose_membership_change(call, decode_change(bytes.fromhex(request.input)))
+                self._propose_membership_change(call, request)
                 return
             case "transfer":
                 done = self.consensus.raw.transfer_leadership(raft_id(request.key))
+                if done and request.key != self.config.name:
+                    requests.transfers[request.key] = request.number
             case "campaign":
+                was_leader = raft.role is Role.LEADER
                 self.raw.campaign()
+                if not was_leader and raft.role is not Role.FOLLOWER:
+                    requests.report_effect(request.number)
                 done = True
             case _:
                 done = self._encrypted
                 if done:
                     self.consensus.keys.rotate()
+                    requests.report_effect(request.number)
         self._out.reply(call, Done(done))
 
-    def _propose_membership_change(self, call: int, change: ConfChange) -> None:
+    def _propose_membership_change(self, call: int, request: Command) -> None:
+        change = decode_change(bytes.fromhex(request.input))
         before = self.raw.raft.membership
         index = self.consensus.propose_change(change, self._list_added_members(change))
         if index is None:
             self._redirect_to_leader(call)
             return
         self._operator_requests.proposals.append(Proposal(index, changed(before, change)))
+        self._operator_requests.changes[index, self.raw.raft.term] = request.number
         self._out.reply(call, Done(None, index))
 
     def _list_added_members(self, change: ConfChange) -> list[Member]:

@@ -53,6 +53,7 @@ from simswarm.swarm.raft.messages import Membership
 from simswarm.worlds.sim.world import World
 
 OnReply = Callable[[object], None] | None
+Request = Change | Transfer | Campaign | Rotate | Burst
 
 
 @dataclass(eq=False, repr=False)
@@ -80,23 +81,23 @@ class Operator:
         self._stopped = True
         self._requests.cancelled = self._count
 
-    def begin(self, request: Change | Transfer | Campaign | Rotate | Burst) -> None:
+    def begin(self, request: Request) -> None:
         """Send a planned request, such as a membership change, to the Raft group."""
         match request:
             case Change(span=span):
                 self._attempt_membership_change(request, self._world.now + span * MILLISECOND)
             case Transfer(node=node):
                 if leader := self._inspector.find_leader(self._world):
-                    self._send_admin_request(leader, TRANSFER, self._resolve_target(node))
+                    self._send_admin_request(request, leader, TRANSFER, self._resolve_target(node))
             case Campaign(node=node):
                 for name in self._plan.machines if node == ANY else (self._resolve_target(node),):
                     if name:
-                        self._send_admin_request(name, CAMPAIGN, name)
+                        self._send_admin_request(request, name, CAMPAIGN, name)
             case Rotate(node=node):
                 if name := self._resolve_target(node):
-                    self._send_admin_request(name, ROTATE, name)
-            case Burst(node=node, count=count):
-                self._write_burst(self._resolve_target(node), count)
+                    self._send_admin_request(request, name, ROTATE, name)
+            case Burst(node=node):
+                self._write_burst(request, self._resolve_target(node))
 
     def change(self, change: ConfChange) -> None:
         """Request a membership change from the leader, without retrying."""
@@ -110,19 +111,25 @@ class Operator:
         timeout = self._plan.max_election_timeout * MILLISECOND
         self._world.call(name, command, on_reply or (lambda _: None), timeout)
 
-    def _send_admin_request(self, name: str, op: str, target_member: str) -> None:
+    def _track_last_command(self, request: Request) -> None:
+        """Count `request` as effective once a member has carried out the latest command."""
+        self._requests.on_effect[self._count] = partial(self._tracker.record_effect, request)
+
+    def _send_admin_request(self, request: Request, name: str, op: str, target_member: str) -> None:
         self._count += 1
+        self._track_last_command(request)
         command = Command(OPERATOR, self._count, op, target_member)
         if target_member and self._world.host(name).up:
             self._fired[op] += 1
             self._send_command(name, command)
 
-    def _write_burst(self, name: str, count: int) -> None:
+    def _write_burst(self, request: Burst, name: str) -> None:
         if not name or not self._world.host(name).up:
             return
         self._fired["burst"] += 1
-        for _ in range(count):
+        for _ in range(request.count):
             self._count += 1
+            self._track_last_command(request)
             command = Command(BURST_CLIENT, self._count, "write", "crowd", str(self._count))
             self._send_command(name, command)
 
@@ -142,13 +149,13 @@ class Operator:
                 self._send_membership_change(
                     leader, change, partial(self._on_reply, request, until)
                 )
+                self._track_last_command(request)
                 return
         self._retry_membership_change(request, until)
 
     def _on_reply(self, request: Change, until: int, response: object) -> None:
         if isinstance(response, Done):
             self._fired["change"] += 1
-            self._tracker.record_effect(request)
         else:
             self._retry_membership_change(request, until)
 

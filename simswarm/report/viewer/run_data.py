@@ -34,7 +34,7 @@ class RunDataBuilder:
         self._tracks = Tracks()
         self._faults = FaultSpans()
         self._paths = TaskPaths()
-        self._story = Story(raft_alone=scenario.hunt is not None)
+        self._story = Story(scenario)
         self._is_closed = False
         self._closing_lines: list[Line] = []
         self._traffic_records: list[TraceRecord] = []

@@ -4,6 +4,10 @@ Every service has exactly its desired tasks of the current spec, their container
 update is in progress. There is a leader, and every node that reaches it is ready. All this must
 last for the monitoring period; the verdict gets the time at which it began.
 
+A node that is cut off or paused looks healthy until its heartbeats time out. While such a node has
+tasks of the services, convergence is not confirmed: either Swarm notices the loss and replaces the
+tasks, or the node returns and the monitoring period starts again.
+
 Source: docker/cli cli/command/service/progress/progress.go waits for the same period (the update's
 `monitor`, or 5 s). Not checked: whether the nodes' gossiped tables agree.
 """
@@ -13,13 +17,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.runner.expectations.checker import EventuallyChecker
+from simswarm.runner.expectations.checker import (
+    EventuallyChecker,
+    ExpectationResult,
+    format_duration_limit,
+    seconds,
+)
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.model.expect import Expectation
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import UpdateState
 
@@ -48,6 +58,10 @@ class StabilityTracker:
     """
     since: Instant | None = field(default=None, init=False)
     monitor: Duration = field(init=False)
+    undetected: Sequence[str] = field(default=(), init=False)
+    """The nodes with tasks of the services whose loss Swarm hasn't noticed yet."""
+    _delayed_until: Instant | None = field(default=None, init=False)
+    """The last time in the current stable period at which a loss was undetected."""
 
     def __post_init__(self) -> None:
         self.monitor = UPDATE_MONITOR if self._period is None else self._period
@@ -65,7 +79,8 @@ class StabilityTracker:
             or not view.is_cluster_ready()
             or self._find_booting_nodes()
         ):
-            self.since = None
+            self.since = self._delayed_until = None
+            self.undetected = ()
             return
         if self._period is None:
             self.monitor = max(
@@ -73,10 +88,29 @@ class StabilityTracker:
             )
         if self.since is None:
             self.since = now
+        was_undetected, self.undetected = self.undetected, view.find_undetected_losses(selected)
+        if was_undetected or self.undetected:
+            self._delayed_until = now
+
+    @property
+    def is_delayed(self) -> bool:
+        """True if an undetected loss has delayed the confirmation of the current stable period."""
+        return self._delayed_until is not None
+
+    def get_confirmation_time(self, start: Instant | None = None) -> Instant | None:
+        """Return the end of the monitoring period, or None if it hasn't begun.
+
+        The period begins no earlier than `start`.
+        """
+        if self.since is None or self.undetected:
+            return None
+        times = (self.since, self._delayed_until, start)
+        return max(time for time in times if time is not None) + self.monitor
 
     def is_stable(self, now: Instant) -> bool:
         """Return True if the services have been settled for the entire monitoring period."""
-        return self.since is not None and now - self.since >= self.monitor
+        confirmed = self.get_confirmation_time()
+        return confirmed is not None and now >= confirmed
 
     def explain_unconverged(self) -> str:
         """Return the reason why the swarm hasn't converged."""
@@ -92,6 +126,7 @@ class StabilityTracker:
         ]
         parts += [f"{stack} is not deployed yet" for stack in self._pending_deployments()]
         parts += [f"{name} is still booting" for name in self._find_booting_nodes()]
+        parts += [f"Swarm hasn't noticed the loss of {name} yet" for name in self.undetected]
         if not self._view.has_working_leader():
             parts.append("there is no leader")
         elif not self._view.is_cluster_ready():
@@ -135,21 +170,42 @@ class ConvergedChecker(EventuallyChecker):
             view, self.check.service, self.check.stable, needs_services=True
         )
         self.stable_for = self._span.monitor
+        self._interrupted_period = ""
+        """The description of the first stable period that began in time, but was too short."""
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
         if self.verdict == "pass":
             return
         self._span.boots_until = self.start or 0
+        since = self._span.since
         self._span.observe(now)
         self.stable_for = self._span.monitor
+        if since is not None and self._span.since is None and self.verdict is None:
+            self._note_interrupted_period(since, now)
         if self.verdict != "undecided":
             super().observe(now)
 
+    def _note_interrupted_period(self, since: Instant, now: Instant) -> None:
+        # A period that began earlier only shows that the awaited event hadn't taken effect yet.
+        began_after_start = self.start is not None and since > self.start
+        if began_after_start and 0 < now - since < self.stable_for and not self._interrupted_period:
+            self._interrupted_period = (
+                f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "
+                f"of the {format_duration_limit(self.stable_for)} of `stable`"
+            )
+
+    def outcome(self) -> ExpectationResult:
+        """Return the result; a failure mentions a stable period that was too short."""
+        outcome = super().outcome()
+        if self.verdict == "fail" and self._interrupted_period and not self.is_overruled:
+            return replace(outcome, message=f"{outcome.message}; {self._interrupted_period}")
+        return outcome
+
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the services' convergence time, once the monitoring period has passed."""
-        since = self._span.since
-        if since is None or now - max(since, start) < self._span.monitor:
+        since, confirmed = self._span.since, self._span.get_confirmation_time(start)
+        if since is None or confirmed is None or now < confirmed:
             return None
         return max(since, start), ""
 
@@ -163,16 +219,26 @@ class ConvergedChecker(EventuallyChecker):
 
     def get_wakeup_times(self) -> tuple[Instant, ...]:
         """Return the times at which to run the check, including the monitoring period's end."""
-        get_wakeup_times, since = super().get_wakeup_times(), self._span.since
-        if since is None or self.start is None:
-            return get_wakeup_times
-        return (*get_wakeup_times, max(since, self.start) + self._span.monitor)
+        times, confirmed = super().get_wakeup_times(), self._span.get_confirmation_time(self.start)
+        return times if confirmed is None or self.start is None else (*times, confirmed)
+
+    def get_extra_run_time(self) -> Duration | None:
+        """Extend the run while an undetected loss delays the verdict."""
+        is_open = self.verdict is None and self.start is not None
+        return self.stable_for if is_open and self._span.is_delayed else None
+
+    def has_lower_bound(self) -> bool:
+        """Return False if the swarm may turn out to have converged long ago."""
+        return not self._span.is_delayed
 
     def finish(self, now: Instant) -> None:
         """Decide `undecided` if the run ends during the monitoring period."""
         start, is_open = self.start, self.verdict is None and self._span.since is not None
         if is_open and start is not None and now >= start:
-            self.decide_run_ended_early(now, "the monitoring period had elapsed")
+            awaited = "the monitoring period had elapsed"
+            if lost := self._span.undetected:
+                awaited = f"Swarm had noticed the loss of {', '.join(lost)}"
+            self.decide_run_ended_early(now, awaited)
         super().finish(now)
 
     def on_deadline_missed(self, now: Instant) -> None:

@@ -198,7 +198,7 @@ class Run:
         """Return the lines of the run's narrative summary, each with its time and cause."""
         from simswarm.report.story import Story
 
-        return Story(raft_alone=self.scenario.hunt is not None).tell(self.records)
+        return Story(self.scenario).tell(self.records)
 
     def story(self) -> list[str]:
         """Return the story of the run: its main events, one per line."""

@@ -126,6 +126,11 @@ class EventLog:
         if not firings or not firings[-1].has_taken_effect:
             firings.append(firing)
 
+    def has_taken_effect(self, number: int) -> bool:
+        """Return True if any execution of an event that runs commands has taken effect."""
+        _, firings = self._firings[number]
+        return any(firing.has_taken_effect for firing in firings)
+
     def find_failures(self, end: Instant | None) -> Iterator[FailedEvent]:
         """Yield the events that never took effect, with the reason for their first failure."""
         for number, (event, firings) in self._firings.items():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from simswarm.check.monitor import Monitor
 from simswarm.docker.addresses import NodeAddresses
@@ -187,8 +187,38 @@ class ClusterView:
             bool(leader)
             and is_member
             and name not in self.truth.failed
-            and self.can_communicate(leader, name)
+            and self._delivers_messages(leader, name)
+            and self._delivers_messages(name, leader)
         )
+
+    def _delivers_messages(self, source: str, target: str) -> bool:
+        """Return True if this direction of a control-plane link is neither cut nor held."""
+        link = self._world.get_link_condition(source, target, "raft")
+        return not link.cut and not link.fault.hold
+
+    def find_undetected_losses(self, services: Iterable[ServiceFacts]) -> list[str]:
+        """Return the lost nodes whose tasks of these services Swarm still counts as running.
+
+        A node is lost if its dockerd is down or paused, or if its heartbeats can't reach the
+        leader. Swarm notices that only when they time out.
+        """
+        truth, known = self.truth, self.committed.nodes
+        if not (self._world.has_network_faults or truth.down or truth.paused):
+            return []
+        members = self.members
+        connected = [name for name in members if self._can_reach_leader(name)]
+
+        def sends_heartbeats(name: str) -> bool:
+            if name in members:
+                return name in connected
+            # Any manager forwards a worker's heartbeats, which count even if the reply is lost.
+            return truth.is_up(name) and any(
+                self._delivers_messages(name, manager) for manager in connected
+            )
+
+        ids = dict.fromkeys(id for service in services for id in service.per_node)
+        names = [known[id].node.name for id in ids if id in known and not known[id].is_down]
+        return [name for name in names if not sends_heartbeats(name)]
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """Return True if a service has converged in both the Raft store and its containers."""

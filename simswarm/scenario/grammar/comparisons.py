@@ -1,4 +1,4 @@
-"""Finds the places at which a condition compares a variable with a string literal.
+"""Finds the places at which a condition compares a variable with a literal.
 
     nodes.m1.status == 'ready'             'ready' != nodes[name].status
     nodes.m1.status in ['ready', 'down']   services.web.update_state.startsWith('rollback')
@@ -23,13 +23,13 @@ _METHODS: Mapping[str, Callable[[str, str], bool]] = {
 }
 _BEFORE_OPERAND = ("", "(", "[", ",", "&&", "||", "?", ":")
 _AFTER_OPERAND = ("", ")", "]", ",", "&&", "||", "?", ":")
-_PLAIN_LITERAL = re.compile(r"""'[^'\\]*'|"[^"\\]*\"""")
+_PLAIN_LITERAL = re.compile(r"""true|false|'[^'\\]*'|"[^"\\]*\"""")
 _PADDING = [Token("sign", "", 0)] * 4
 """Empty tokens around a condition, so that looking at a token's neighbours can't fail."""
 
 
 class Comparison(NamedTuple):
-    """A comparison of a variable with a string literal."""
+    """A comparison of a variable with a string, number or boolean literal."""
 
     path: tuple[str, ...]
     """The variable's path. A computed segment, as in `nodes[name]`, is `*`."""
@@ -40,7 +40,7 @@ class Comparison(NamedTuple):
     @property
     def text(self) -> str:
         """The literal without its quotes."""
-        return self.literal.text[1:-1]
+        return self.literal.text[1:-1] if self.literal.kind == "text" else self.literal.text
 
     def matches(self, value: str) -> bool:
         """Return True if the literal matches this value of the variable."""
@@ -56,7 +56,8 @@ def find_comparisons(condition: Condition) -> Iterator[Comparison]:
     for index, token in enumerate(tokens):
         if token.kind == "name" and token.offset in starts:
             for comparison in _find_comparisons_of_variable(tokens, index):
-                if _PLAIN_LITERAL.fullmatch(comparison.literal.text):
+                literal = comparison.literal
+                if literal.kind == "number" or _PLAIN_LITERAL.fullmatch(literal.text):
                     yield comparison
 
 

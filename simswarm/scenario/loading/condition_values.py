@@ -6,14 +6,14 @@ while the node is `down`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
 from simswarm.files.problems import did_you_mean
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.celcost import Token
-from simswarm.scenario.grammar.comparisons import find_comparisons
+from simswarm.scenario.grammar.comparisons import Comparison, find_comparisons
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.swarm.model.objects import NodeState, TaskState, UpdateState
 from simswarm.swarm.model.specs import Availability, NodeRole
@@ -30,9 +30,20 @@ class ImpossibleValue(NamedTuple):
     hint: str
 
 
-def find_impossible_values(condition: Condition, nodes: Sequence[str]) -> Iterator[ImpossibleValue]:
-    """Yield each literal that matches no value of its variable. `nodes` has all node names."""
+def find_impossible_values(
+    condition: Condition, nodes: Sequence[str], sample: Mapping[str, object]
+) -> Iterator[ImpossibleValue]:
+    """Yield each literal that matches no value of its variable.
+
+    Args:
+        condition: The condition to search.
+        nodes: The names of all nodes.
+        sample: A snapshot with a value of the right type for every variable.
+    """
     for comparison in find_comparisons(condition):
+        if mismatch := _find_type_mismatch(comparison, sample):
+            yield mismatch
+            continue
         values = _list_values(comparison.path, nodes)
         if values is None or any(map(comparison.matches, values)):
             continue
@@ -41,6 +52,36 @@ def find_impossible_values(condition: Condition, nodes: Sequence[str]) -> Iterat
         choices = "its values are " + ", ".join(f"'{value}'" for value in values)
         hint = did_you_mean(comparison.text.lower(), values) or choices
         yield ImpossibleValue(comparison.literal, message, hint)
+
+
+def _find_type_mismatch(
+    comparison: Comparison, sample: Mapping[str, object]
+) -> ImpossibleValue | None:
+    """Check the type of a literal, because CEL accepts `==` and `!=` between different types."""
+    if comparison.method is not None:
+        return None  # CEL itself refuses a string method on another type.
+    value: object = sample
+    for part in comparison.path:
+        if not isinstance(value, Mapping):
+            return None
+        value = next(iter(value.values()), None) if part == "*" else value.get(part)
+    token_kind: str | None
+    match value:
+        case bool():
+            token_kind, expected = "name", "true or false without quotes"
+        case int() | float():
+            token_kind, expected = "number", "a number without quotes"
+        case str():
+            token_kind, expected = "text", "a string in quotes"
+        case list():
+            token_kind, expected = None, "a list, or use 'in' to look for an element"
+        case _:
+            return None
+    literal = comparison.literal
+    if literal.kind == token_kind:
+        return None
+    message = f"'{comparison.path[-1]}' can never be {shorten(literal.text)}: the types differ"
+    return ImpossibleValue(literal, message, f"compare it with {expected}")
 
 
 def _list_values(path: tuple[str, ...], nodes: Sequence[str]) -> Sequence[str] | None:

@@ -78,6 +78,7 @@ from simswarm.scenario.text.files import (
 from simswarm.scenario.text.settings import (
     FlagValue,
     SettingPathError,
+    expand_value_at_path,
     set_value_at_path,
     split_path,
 )
@@ -447,24 +448,61 @@ class _Loader:
     def _report_problem(self, code: str, message: str, path: Path, hint: str = "") -> None:
         self._problems.append(self._read_document.problem(code, message, path, hint))
 
-    def _apply_overrides(self, data: Any, settings: Settings) -> Any:
+    def _apply_overrides(self, data: Any, settings: Settings, *, expands: bool = False) -> Any:
+        """Apply the settings to the data.
+
+        Paths that don't exist in the file as written come last, because the stack files that they
+        lead into may need the other settings, such as variables.
+        """
+        postponed: dict[str, Any] = {}
+        set_value = self._expand_and_set_value if expands else set_value_at_path
         for path, value in settings.items():
             flag_value = value if isinstance(value, FlagValue) else None
             try:
-                data, where = set_value_at_path(
+                data, where = set_value(
                     data, path, value if flag_value is None else flag_value.value
                 )
             except SettingPathError as error:
-                problem = Problem("E170", error.message, "--set", 1, 1, error.hint, len(path))
-                self._problems.append(problem)
+                if expands:
+                    flag = "--set" if flag_value is None else flag_value.flag
+                    problem = Problem("E170", error.message, flag, 1, 1, error.hint, len(path))
+                    self._problems.append(problem)
+                else:
+                    postponed[path] = value
                 continue
+            # A later setting replaces the earlier settings below its path.
+            postponed = {key: postponed[key] for key in postponed if not key.startswith(f"{path}.")}
             if flag_value is None:
                 self._read_document.override(where, f"{path}={_format_value(value)}", len(path) + 1)
             else:
                 self._read_document.override(
                     where, _format_value(flag_value.text), 0, flag_value.flag
                 )
-        return data
+        return self._apply_overrides(data, postponed, expands=True) if postponed else data
+
+    def _expand_and_set_value(self, data: Any, path: str, value: Any) -> tuple[Any, Path]:
+        """Set a value, after expanding the stack file or short form that its path leads into.
+
+        A sweep applies its grid to the locked scenario, so this accepts the same paths as a grid.
+
+        Raises:
+            SettingPathError: The path doesn't exist in the expanded form either.
+        """
+        try:
+            return set_value_at_path(data, path, value)
+        except SettingPathError as error:
+            # The locked form of a stack has neither the real secrets nor the stack's directory.
+            if not error.where or self._keep_secrets or self._named.is_untrusted:
+                raise
+            loader = _Loader(self._read_document, self._named)
+            reading = loader._validate_scenario_data(data)
+            errors = [problem for problem in loader._problems if problem.is_error]
+            if reading is None or errors:
+                self._problems += [problem for problem in errors if problem not in self._problems]
+                message = f"'{path}' can't be resolved until the other errors are fixed"
+                raise SettingPathError(message) from None
+            locked = reading.scenario.model_dump(exclude_none=True)
+            return set_value_at_path(expand_value_at_path(data, locked, error.where), path, value)
 
     def _validate_scenario_data(self, data: dict[str, Any]) -> Reading | None:
         prepared, stacks = self._resolve_variables_and_stacks(
@@ -542,7 +580,8 @@ class _Loader:
     def _attach_source_locations(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._read_document.file
         has_requests = scenario.traffic or scenario.applications or scenario.x_outcome
-        has_no_effect = stacks.uses_networks and not has_requests
+        has_request_events = any(event.request is not None for event in scenario.events)
+        has_no_effect = stacks.uses_networks and not (has_requests or has_request_events)
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
         document = None if scenario.hunt is None else self._read_document
         scenario._origin = Origin(file, 1, warnings, document=document)
@@ -565,7 +604,7 @@ class _Loader:
             for index, value in enumerate(values if isinstance(values, list) else []):
                 where: Path = ("sweep", "grid", path, index)
                 try:
-                    data, _ = set_value_at_path(reading.data, path, value)
+                    data, _ = self._expand_and_set_value(reading.data, path, value)
                 except SettingPathError as error:
                     problems.append(
                         self._read_document.problem(

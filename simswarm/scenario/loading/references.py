@@ -285,6 +285,21 @@ class _ReferenceChecker:
                 self._check_command(event.action.command, (*path, "docker", "command"))
             if isinstance(event.action, actions.Heal) and event.action.event is not None:
                 self._check_event_exists(AfterEvent(event.action.event), (*path, "heal"))
+                self._check_can_be_healed(event.action.event, (*path, "heal"))
+
+    def _check_can_be_healed(self, id: str, path: Path) -> None:
+        named = next((event for event in self._reading.scenario.events if event.id == id), None)
+        if named is None or isinstance(named.action, actions.Partition | actions.LinkFault):
+            return
+        if named.verb == "note":
+            return  # A note can stand in for an invalid event, or for an earlier one of a session.
+        hint = "name a partition or link event"
+        if opposite := {"crash": "restart", "pause": "resume"}.get(named.verb):
+            hint = f"write `{opposite}: NODE`, or add `for` to the event '{id}'"
+        elif named.action.properties.can_undo:
+            hint = f"add `for` to the event '{id}'"
+        message = f"'heal' ends only network faults, not the {named.verb} event '{id}'"
+        self._report_problem("E124", message, path, hint)
 
     def _check_event_exists(self, moment: AfterEvent, path: Path) -> None:
         if moment.id == NEMESIS:
@@ -396,7 +411,8 @@ class _ReferenceChecker:
             self._report_problem("E141", message, place, hint)
         if unknown or self._reading.is_incomplete:
             return
-        for literal, message, hint in find_impossible_values(condition, self._names.nodes):
+        impossible = find_impossible_values(condition, self._names.nodes, self._sample)
+        for literal, message, hint in impossible:
             place = self._reading.document.within(path, literal.offset, len(literal.text))
             self._report_problem("E144", message, place, hint)
         try:

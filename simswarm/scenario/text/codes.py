@@ -39,7 +39,7 @@ EXPLANATIONS: dict[str, str] = {
     "E121": "These events wait for each other; none of them can ever fire.",
     "E122": "Two events have the same id, or two expectations or two flows the same name.",
     "E123": "An id consists of letters, digits, - and _; `end` and `nemesis` are reserved.",
-    "E124": "`for` reverts a fault after a duration, but this action can't be reverted.",
+    "E124": "`for` can't revert this action, or `heal` names an event that is not a network fault.",
     "E125": "This key can't be combined with the other keys here, or belongs inside the "
     "expectation's mapping.",
     "E126": "The time window or point in time is invalid: it refers to a nemesis that the "
@@ -58,7 +58,7 @@ EXPLANATIONS: dict[str, str] = {
     "E142": "The condition compares values of different types, or doesn't evaluate to a boolean.",
     "E143": "Evaluating the condition could take too much time or memory.",
     "E144": "The condition compares a variable with a value that it can never have. States are in "
-    "lower case: nodes.w1.status == 'down'.",
+    "lower case: nodes.w1.status == 'down'. Numbers and booleans have no quotes.",
     "E150": "docker would refuse this command line because of an unknown command or flag, or an "
     "invalid flag value.",
     "E160": "docker stack deploy refuses the stack file; the message is docker's.",

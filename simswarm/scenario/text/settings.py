@@ -12,7 +12,7 @@ Invariant: the caller's data is never changed; the parts along the path are copi
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.files.problems import ScenarioErrors, did_you_mean
@@ -21,14 +21,19 @@ from simswarm.scenario.grammar.forms import describe_value
 from simswarm.swarm.base.values import Value
 
 _STEP = re.compile(r"""\.?(?:\[\s*(?:"([^"]*)"|'([^']*)'|(\d{1,6}))\s*\]|([^.\[\]]+))""")
+_LATER_FILES = ("x-simswarm", "more")
+"""The path at which a locked stack keeps the files that override its first file."""
 
 
 class SettingPathError(ValueError):
-    """An invalid path or setting; `hint` suggests a correction."""
+    """An invalid path or setting.
 
-    def __init__(self, message: str, hint: str = "") -> None:
+    `hint` suggests a correction, and `where` is the path of a value that may be a short form.
+    """
+
+    def __init__(self, message: str, hint: str = "", where: Path = ()) -> None:
         super().__init__(message)
-        self.message, self.hint = message, hint
+        self.message, self.hint, self.where = message, hint, where
 
 
 class FlagValue(Value, frozen=True):
@@ -89,6 +94,45 @@ def set_value_at_path(data: Any, path: str, value: Any) -> tuple[Any, Path]:
     return _set_nested_value(data, split_path(path), value, ())
 
 
+def expand_value_at_path(data: Any, locked: Any, where: Path) -> Any:
+    """Return a copy of `data` with the value at `where` taken from its `locked` form."""
+    if where[0] == "events":
+        where = where[:3]  # the short form of an action may have other keys than its full form
+    value = _get_nested_value(locked, where)
+    if value is None:
+        return data
+    return _set_nested_value(data, list(map(str, where)), value, ())[0]
+
+
+def _get_nested_value(data: Any, path: Sequence[str | int]) -> Any:
+    """Return the value at a path, or None if there is none."""
+    for step in path:
+        if isinstance(data, list | tuple):
+            data = {str(index): item for index, item in enumerate(data)}
+        data = data.get(str(step)) if isinstance(data, Mapping) else None
+    return data
+
+
+def _resolve_service_path(stack: Mapping[str, Any], rest: list[str], prefix: Path) -> list[str]:
+    """Return the path at which a service's setting takes effect in a stack of one or more files.
+
+    Raises:
+        SettingPathError: The stack has no such service.
+    """
+    more = _get_nested_value(stack, _LATER_FILES)
+    later = more if isinstance(more, list) else []
+    for index in reversed(range(len(later))):
+        if _get_nested_value(later[index], rest) is not None:
+            return [*_LATER_FILES, str(index), *rest]
+    sections = [_get_nested_value(file, ["services"]) for file in (stack, *later)]
+    names = {name: None for section in sections if isinstance(section, Mapping) for name in section}
+    name, below = _find_longest_matching_key(names, rest[1:])
+    if below and name not in names:
+        hint = did_you_mean(name, list(names)) or "to add a service, set it to {image: …}"
+        raise SettingPathError(f"the stack has no service '{name}'", hint, prefix)
+    return rest
+
+
 def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> tuple[Any, Path]:
     if not rest:
         return value, prefix
@@ -101,7 +145,10 @@ def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> t
     if not isinstance(data, Mapping):
         where = ".".join(str(part) for part in prefix)
         hint = f"write {where} as a mapping in the file first"
-        raise SettingPathError(f"{where} is {describe_value(data)}, so it has no keys to set", hint)
+        message = f"{where} is {describe_value(data)}, so it has no keys to set"
+        raise SettingPathError(message, hint, prefix)
+    if "stack" in prefix[-2:] and rest[0] == "services" and len(rest) > 1:
+        rest = _resolve_service_path(data, rest, prefix)
     key, rest = _find_longest_matching_key(data, rest)
     changed, resolved = _set_nested_value(data.get(key), rest, value, (*prefix, key))
     return {**data, key: changed}, resolved
@@ -127,8 +174,10 @@ def _find_list_item_index(items: list[Any], step: str, prefix: Path) -> int:
         return int(step)
     where = ".".join(str(part) for part in prefix) or "the list"
     hint = did_you_mean(step, [name for name in names if name])
+    # A list of strings, such as stack files, may be the short form of a mapping.
+    expandable = prefix if all(isinstance(item, str) for item in items) else ()
     raise SettingPathError(
-        f"{where} has no item named '{step}'", hint or "refer to the item by its id"
+        f"{where} has no item named '{step}'", hint or "refer to the item by its id", expandable
     )
 
 

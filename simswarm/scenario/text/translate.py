@@ -61,7 +61,9 @@ class Translator:
             return self._translate_unknown_key(loc)
         if kind == "missing":
             message = f"'{loc[-1]}' is missing"
-            return self._document.problem("E102", message, self._locate_value(loc[:-1]))
+            needs_node = loc[-1] == "target" and "container" not in loc
+            hint = "name a node, such as `target: m1` or `target: leader`" if needs_node else ""
+            return self._document.problem("E102", message, self._locate_value(loc[:-1]), hint)
         code, message, hint = self._describe_invalid_value(kind, context, details["input"])
         if loc == ("simswarm",):
             message = f"version {describe_value(details['input'])} of the format is not supported"

@@ -317,6 +317,11 @@ class BaseWorld(Generic[AnyMachine]):
         group_labels = tuple(",".join(group) for group in groups)
         self.observe("", "network.heal", targets=targets, fault=None, groups=group_labels)
 
+    @property
+    def has_network_faults(self) -> bool:
+        """True if a partition or a link fault is active, or a switch has no power."""
+        return self._faults.has_active_faults or bool(self._faults.switched_off)
+
     def is_cut(self, source: str, target: str) -> bool:
         """Return True if the control-plane link from `source` to `target` is cut."""
         return self._faults.condition(source, target).cut

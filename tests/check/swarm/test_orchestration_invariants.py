@@ -549,6 +549,41 @@ def test_tasks_placed_together_fill_a_node_up_to_the_next(watch, before, new, ho
     assert watch.spread.holds is holds
 
 
+@pytest.mark.parametrize(
+    ("has_unusable_group", "before", "new", "holds"),
+    [
+        (True, (0, 0), (3, 1), True),
+        (True, (0, 4), (14, 6), True),
+        (False, (0, 0), (3, 1), False),
+        (True, (0, 0), (4, 0), False),
+        (True, (0, 0), (52, 48), False),
+        (True, (2, 1), (1, 0), False),
+    ],
+)
+def test_only_the_share_of_an_unusable_group_may_be_divided_unevenly(
+    watch, has_unusable_group, before, new, holds
+):
+    ready, described = NodeStatus(NodeState.READY), NodeDescription("n")
+    for id in "ab":
+        spec = NodeSpec(labels=(("zone", id),))
+        watch.commit(Created(Node(id, spec, description=described, status=ready)))
+    if has_unusable_group:
+        watch.commit(Created(Node("down", NodeSpec(), status=NodeStatus(NodeState.DOWN))))
+    spec = replace(TASK, placement=Placement(preferences=("node.labels.zone",)))
+    task = replace(running("t", TaskState.RUNNING), spec=spec)
+    for round, counts in enumerate((before, new)):
+        watch.spread.violations.clear()
+        watch.now += 60 * SECOND
+        watch.commit(
+            *(
+                Created(replace(task, id=f"{round}-{node}-{number}", node_id=node))
+                for node, count in zip("ab", counts, strict=True)
+                for number in range(count)
+            )
+        )
+    assert watch.spread.holds is holds
+
+
 def test_the_first_slot_of_a_job_is_placed_together_with_the_others(watch):
     ready, described = NodeStatus(NodeState.READY), NodeDescription("n")
     nodes = [Node(id, NodeSpec(), description=described, status=ready) for id in "abc"]

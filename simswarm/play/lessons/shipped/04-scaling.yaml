@@ -34,7 +34,7 @@ steps:
     node: node1
     command: docker service create --detach --name big --replicas 4 --reserve-cpu 3 nginx
     done_when:
-      ran: --reserve-cpu[ =]3
+      ran: --reserve-cpu[ =]3(\.0+)?($|[ ;&])
       cluster: services.big.desired == 4
 
   - text: Swarm accepted the service. See what became of its four tasks.
@@ -43,6 +43,7 @@ steps:
     done_when:
       ran: docker service ps
       output: insufficient resources
+      cluster: services.big.pending == 1
     explanation: >-
       Only one of these tasks fits on a node, so the fourth is pending. Swarm counts reservations,
       not the CPU time that containers really use, and it never adds a machine.

@@ -1,0 +1,81 @@
+"""Adds the membership changes of a managers-only run to the story, with the number of voters.
+
+Unlike a swarm's Raft group, such a group has learners and joint configurations. Voters are counted
+in the newest configuration; while it is joint, the old voters still vote as well.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from simswarm.scenario.grammar.targets import Named
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+
+SetText = Callable[[str], None]
+
+
+class MembershipNarrator:
+    """Converts the `raft.member` records of a managers-only run to story lines."""
+
+    def __init__(self, scenario: Scenario, add_line: Callable[[Instant], SetText]) -> None:
+        """Store the callback `add_line`, which adds a line and returns a setter for its text."""
+        self._add_line = add_line
+        self._requests = [event.raft for event in scenario.events if event.raft is not None]
+        self._votes: dict[str, bool | None] = {}
+        """Member → whether it is a voter, or None if that is unknown."""
+        self._changed_at: Instant = -1
+        self._lines: list[tuple[SetText, str]] = []
+        """The lines about the latest change, which may affect several members."""
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Add a line for a member whose status has changed."""
+        subject, action = str(record.get("subject")), str(record.get("action"))
+        if action == "add" and record.node == subject:
+            # Initial members announce themselves, again if they restart with an empty log.
+            if record.t == 0:
+                self._votes[subject] = True
+            return
+        before = dict(self._votes)
+        change = self._apply_change(subject, action)
+        if self._votes == before:  # A new leader may report its predecessor's last change again.
+            return
+        if record.t != self._changed_at:
+            self._changed_at, self._lines = record.t, []
+        self._lines.append((self._add_line(record.t), f"{subject} {change}"))
+        votes = list(self._votes.values())
+        count = "" if None in votes else f": {plural(votes.count(True), 'voter')}"
+        for set_text, text in self._lines:
+            set_text(text + count)
+
+    def _apply_change(self, member: str, action: str) -> str:
+        """Update the status of a member, and describe the change."""
+        match action:
+            case "add":
+                votes = self._votes.setdefault(member, self._joins_as_voter(member))
+                role = {True: " as a voter", False: " as a learner", None: ""}[votes]
+                return f"joins the Raft group{role}"
+            case "promote":
+                self._votes[member] = True
+                return "is promoted"
+            case "demote":
+                self._votes[member] = False
+                return "has no vote in the new configuration"
+            case _:
+                self._votes.pop(member, None)
+                return "leaves the Raft group"
+
+    def _joins_as_voter(self, member: str) -> bool | None:
+        """Return whether a new member is a voter, or None if the scenario asks for both roles.
+
+        The trace records the addition of a voter and of a learner in the same way.
+        """
+        roles = {
+            request.do != "learn"
+            for request in self._requests
+            if request.by == member
+            or (request.do in ("add", "learn") and Named(member) in request.target)
+        }
+        return roles.pop() if len(roles) == 1 else None
