@@ -7,7 +7,7 @@ fvbommel/sortorder (NaturalLess).
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from functools import lru_cache
 
@@ -119,6 +119,12 @@ def add_title_line(title: str, lines: Iterable[str]) -> list[str]:
     """Return `lines` preceded by a title, or an empty list if there are no lines."""
     body = list(lines)
     return [title, *body] if body else []
+
+
+def format_label_lines(title: str, labels: Mapping[str, str], prefix: str = " - ") -> list[str]:
+    """Format labels for `inspect --pretty`, sorted by key. An empty value is shown without `=`."""
+    texts = (f"{key}={value}" if value else key for key, value in sorted(labels.items()))
+    return add_title_line(title, (prefix + text for text in texts))
 
 
 def truncate_with_ellipsis(text: str, length: int) -> str:

@@ -38,6 +38,7 @@ MOUNTS = "task.container.mounts"
 NETWORKS = "task.networks"
 OPTIONS = "task.container.options"
 ENV = "task.container.env"
+_MONITORING_PERIODS = ("update.monitor", "rollback.monitor")
 
 
 class ListChange(Value, frozen=True):
@@ -149,7 +150,9 @@ def with_single_valued_changes(spec: ServiceSpec, change: ServiceChange) -> Serv
     These include the log driver and the credential spec.
     """
     for path, value in change.settings.items():
-        spec = edit_field(spec, path, _replace_old_value, value)
+        # The Engine API can't distinguish a period of 0 from none, so Swarm uses its default.
+        is_unset = path in _MONITORING_PERIODS and value == 0
+        spec = edit_field(spec, path, _replace_old_value, None if is_unset else value)
     if change.log_driver:
         options = labels(dict(parse_key_value(option) for option in change.log_options))
         spec = edit_field(spec, "task.log_driver", _replace_old_value, change.log_driver)

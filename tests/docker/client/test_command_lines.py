@@ -14,7 +14,12 @@ from simswarm.docker.client.commands.service import (
     UpdateCommand,
 )
 from simswarm.docker.client.objects import RemoveCommand
-from simswarm.docker.client.spec_changes import HEALTH, ListChange, ServiceChange
+from simswarm.docker.client.spec_changes import (
+    HEALTH,
+    ListChange,
+    ServiceChange,
+    apply_service_change,
+)
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import MINUTE, SECOND
@@ -78,6 +83,18 @@ def test_node_update():
     assert found.node == "w1"
     assert found.change.labels == ListChange((("disk", "ssd"),), ("old",))
     assert found.change.availability == Availability.DRAIN
+
+
+def test_an_invalid_role_is_reported_before_an_invalid_availability():
+    with pytest.raises(UsageError, match='invalid Role: "leader"'):
+        command("node update --availability sleep --role leader w1")
+
+
+def test_a_monitoring_period_of_zero_selects_the_default():
+    spec = created("--update-monitor 0 --rollback-monitor 0s")
+    assert spec.update == spec.rollback == UpdateConfig(parallelism=1, monitor=None)
+    updated = apply_service_change(created("--update-monitor 9s"), change("--update-monitor 0"))
+    assert updated.update == UpdateConfig(parallelism=1, monitor=None)
 
 
 def test_create_as_recorded():

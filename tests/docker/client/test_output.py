@@ -61,6 +61,11 @@ def test_the_output_matches_dockers_recorded_output(case):
     assert printed(case).rstrip("\n") == case["stdout"].rstrip("\n")
 
 
+def test_a_label_without_a_value_is_shown_without_an_equals_sign():
+    lines = units.format_label_lines("Labels:", {"b": "", "a": "1"})
+    assert lines == ["Labels:", " - a=1", " - b"]
+
+
 def test_the_recordings_cover_every_kind_of_object():
     assert len({case["kind"] for case in RECORDED}) == 12
 

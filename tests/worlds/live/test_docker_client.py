@@ -59,6 +59,14 @@ FOUND = (
     ("network create -d overlay --subnet=fd00::/64 n1", "network ls -f ''"),
     ("network create -d overlay n1", "network create -d overlay --subnet=x n1"),
     ("network create -d overlay --ipv4=false n1",),
+    ("node update --availability=sleep --role=leader m1",),
+    ("config create --label=b c1 data", "config inspect --pretty c1"),
+    ("node update --label-add=b m1", "node inspect --pretty m1"),
+    ("service create --detach --no-resolve-image --name=web --rollback-monitor=0 img:1",),
+    (
+        "service create --detach --no-resolve-image --name=web img:1",
+        "service update --detach --no-resolve-image --update-monitor=0 web",
+    ),
     *(
         (f"service create --detach --no-resolve-image --name=web {flags} img:1",)
         for flags in (

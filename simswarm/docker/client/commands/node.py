@@ -134,8 +134,8 @@ _AVAILABILITY = make_choice_parser(
 
 
 def _make_update_command(parsed: ParsedArguments) -> Command:
+    role = parsed.convert_last("role", _ROLE)  # dockerd checks the role first
     availability = parsed.convert_last("availability", _AVAILABILITY)
-    role = parsed.convert_last("role", _ROLE)
     labels = ListChange(
         parsed.convert_all("label-add", values.parse_key_value), parsed.all("label-rm")
     )

@@ -25,7 +25,7 @@ from simswarm.docker.client.script import Script, conversation, send_request
 from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import PRETTY, Flag, FlagSet, ListFormat, ParsedArguments, UsageError
 from simswarm.docker.units import (
-    add_title_line,
+    format_label_lines,
     format_pretty_time,
     format_time_ago,
     natural_sort_key,
@@ -150,8 +150,7 @@ def describe_config(config: Json) -> str:
 
 
 def _format_labels(spec: Json) -> list[str]:
-    labels = spec.get("Labels") or {}
-    return add_title_line("Labels:", (f" - {key}={value}" for key, value in sorted(labels.items())))
+    return format_label_lines("Labels:", spec.get("Labels") or {})
 
 
 def build_command_group(kind: SecretOrConfigKind) -> Group:

@@ -12,6 +12,7 @@ from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
 from simswarm.docker.units import (
     add_title_line,
+    format_label_lines,
     format_optional_line,
     format_pretty_time,
     format_size,
@@ -75,13 +76,12 @@ def _format_tls_status(trust: str, root: str) -> str:
 def describe_node(node: Json) -> str:
     """Format a node for `inspect --pretty`."""
     description, spec, status = node["Description"], node["Spec"], node["Status"]
-    labels = sorted(spec.get("Labels", {}).items())
     message, manager = status.get("Message", ""), node.get("ManagerStatus")
     platform, resources = description.get("Platform", {}), description.get("Resources", {})
     lines = [
         f"ID:\t\t\t{node['ID']}",
         *format_optional_line("Name:\t\t\t{}", spec.get("Name")),
-        *add_title_line("Labels:", (f" - {key}={value}" for key, value in labels)),
+        *format_label_lines("Labels:", spec.get("Labels", {})),
         f"Hostname:              \t{description.get('Hostname', '')}",
         f"Joined at:             \t{format_pretty_time(node['CreatedAt'])}",
         "Status:",
@@ -115,11 +115,10 @@ def _format_engine_details(engine: Json) -> list[str]:
     for plugin in engine.get("Plugins") or ():
         plugins.setdefault(plugin["Type"], []).append(plugin["Name"])
     plugin_lines = (f" {kind}:\t\t{', '.join(names)}" for kind, names in sorted(plugins.items()))
-    labels = sorted(engine.get("Labels", {}).items())
     return [
         *add_title_line("Plugins:", plugin_lines),
         f"Engine Version:\t\t{engine.get('EngineVersion', '')}",
-        *add_title_line("Engine Labels:", (f" - {key}={value}" for key, value in labels)),
+        *format_label_lines("Engine Labels:", engine.get("Labels", {})),
     ]
 
 

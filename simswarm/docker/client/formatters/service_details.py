@@ -11,6 +11,7 @@ from typing import Any
 from simswarm.docker.units import (
     add_title_line,
     format_go_duration,
+    format_label_lines,
     format_optional_line,
     format_size,
     format_time_ago,
@@ -25,7 +26,6 @@ def describe_service(service: Json, networks: Mapping[str, str], now: Instant) -
     spec = service["Spec"]
     task = spec["TaskTemplate"]
     container = task["ContainerSpec"]
-    labels = sorted(spec.get("Labels", {}).items())
     attached = [
         networks.get(network["Target"], network["Target"]) for network in task.get("Networks") or ()
     ]
@@ -34,9 +34,7 @@ def describe_service(service: Json, networks: Mapping[str, str], now: Instant) -
         "",
         f"ID:\t\t{service['ID']}",
         f"Name:\t\t{spec['Name']}",
-        *add_title_line(
-            "Labels:", (f" {key}={value}" if value else f" {key}" for key, value in labels)
-        ),
+        *format_label_lines("Labels:", spec.get("Labels", {}), prefix=" "),
         *_format_service_mode(spec["Mode"]),
         *_format_update_status(service.get("UpdateStatus"), now),
         *_format_placement(task.get("Placement", {})),
