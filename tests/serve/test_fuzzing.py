@@ -102,6 +102,8 @@ def mutate(rng, body):
             parent, key = rng.choice(found)
             similar = {int: NUMBERS, str: TEXTS}.get(type(parent[key]), VALUES)
             value = deepcopy(rng.choice(similar if rng.random() < 0.8 else VALUES))
+            if key == "target" and value == "m1":
+                value = "w1"  # A crashed m1 would refuse the connection of the next request.
             is_count = key in ("Replicas", "MaxConcurrent", "a")
             parent[key] = 7 if is_count and value == 65536 else value  # valid, but takes minutes
     data = json.dumps(body).encode()
@@ -166,4 +168,6 @@ def test_mutated_requests_are_answered_and_replay(tmp_path):
 @pytest.mark.soak
 @pytest.mark.parametrize("turn", range(20))
 def test_new_mutated_requests_are_answered_and_replay(tmp_path, turn):
-    fuzz(random.randrange(2**32), 1500, tmp_path / "session.yaml")
+    seed = random.randrange(2**32)
+    print(f"seed {seed}")
+    fuzz(seed, 1500, tmp_path / "session.yaml")
