@@ -1,7 +1,8 @@
 """Compares the audit of a stack with that of its older version, for `--against`.
 
 A finding is new if the old version of its service didn't have its causes, or only with a lower
-severity. What the deploy from the old version to the new one causes is always new.
+severity. What the deploy from the old version to the new one causes is always new. A new finding is
+not a limitation if undoing the change to its service is a safe fix.
 """
 
 from __future__ import annotations
@@ -45,6 +46,16 @@ from simswarm.swarm.model.specs import Replicated
 
 _DEPLOY = describe_experiment(Deploy())
 _RENEW_ACCEPTANCE = "; the old acceptance covers this deploy only if you change its reason"
+_UNDO = "undo the change to this service, which didn't have this risk before, or accept the finding"
+_FIXED_WITH_LESS_REDUNDANCY = (
+    "moving-address",
+    "needs-manager",
+    "never-starts",
+    "no-room",
+    "out-of-memory",
+    "update-stuck",
+)
+"""The checks for outages whose fix may be a pin, fewer replicas or `order: stop-first`."""
 
 
 @dataclass(frozen=True)
@@ -101,6 +112,8 @@ class Comparison:
     """The "not checked" lines, except for the skipped services that haven't changed."""
     inherited_rules: Mapping[Key, Sequence[AcceptanceRule]] = field(default_factory=dict)
     """For each finding of the deploy, the acceptances that predate it and so don't apply."""
+    regressions: frozenset[Key] = frozenset()
+    """The keys of the new findings that undoing the change to their service safely removes."""
 
     def select_rules(self, key: Key, rules: Sequence[AcceptanceRule]) -> list[AcceptanceRule]:
         """Return the rules that can accept a finding."""
@@ -112,7 +125,7 @@ class Comparison:
         return dict(sorted(findings.items(), key=lambda item: item[1].order))
 
     def replace_proposals(self, proposals: Mapping[Key, Proposal]) -> dict[Key, Proposal]:
-        """Return the proposals, with advice instead of a change for the findings of the deploy."""
+        """Return the proposals, with advice for the deploy's findings and for new limitations."""
         pins = [proposals[key].pin for key in self.advice if key in proposals]
         result = dict(proposals)
         for key, proposal in proposals.items():
@@ -120,6 +133,8 @@ class Comparison:
             # `pin`, which withholds the changes that depend on it.
             if proposal.pin is not None and proposal.pin in pins:
                 result[key] = replace(proposal, keys={})
+            elif proposal.is_limitation and key in self.regressions:
+                result[key] = Proposal(_UNDO)
         for key, text in self.advice.items():
             result[key] = Proposal(text, pin=proposals[key].pin if key in proposals else None)
         return result
@@ -177,6 +192,7 @@ def compare_versions(
         tuple(caveats),
         tuple(unchecked),
         inherited,
+        frozenset(_find_regressions(old, new) - known),
     )
 
 
@@ -206,6 +222,54 @@ def _match_findings(
 def _has_new_cause(finding: Finding, earlier: Iterable[Finding]) -> bool:
     known = [cause for old in earlier if not finding.is_worse_than(old) for cause in old.causes]
     return not all(any(old.includes(cause) for old in known) for cause in finding.causes)
+
+
+def _find_regressions(old: AuditedVersion, new: AuditedVersion) -> set[Key]:
+    """Return the keys of the findings that undoing the change to their service safely removes."""
+    changes = pair_services(old.setup.profiles, new.setup.profiles)
+    regressions = set()
+    for key, finding in new.findings.items():
+        change = changes.get(finding.service or "")
+        if change is None or change.before.name not in old.checked_services:
+            continue
+        if change.before.spec == change.after.spec or change.adds_data:
+            continue
+        if not finding.is_worse_than(old.findings.get((finding.check, change.before.name))):
+            continue
+        # A service is pinned together with its quorum, and with the writers of the data it reads.
+        related = [
+            other
+            for other in changes.values()
+            if other is change
+            or other.after.name in change.after.quorum
+            or set(other.after.storage.local) & set(change.after.storage.read)
+        ]
+        resolved = (item for other in related for item in _list_resolved_findings(old, new, other))
+        if not any(_outweighs(item, finding) for item in resolved):
+            regressions.add(key)
+    return regressions
+
+
+def _list_resolved_findings(
+    old: AuditedVersion, new: AuditedVersion, change: Change
+) -> Iterator[Finding]:
+    """Yield the old findings of a service with a cause that is gone, or has become less severe."""
+    remaining = [
+        item
+        for finding in new.findings.values()
+        if finding.service == change.after.name
+        for item in (finding, *finding.alternatives)
+    ]
+    for finding in old.findings.values():
+        if finding.service == change.before.name:
+            for item in (finding, *finding.alternatives):
+                if _has_new_cause(item, remaining):
+                    yield item
+
+
+def _outweighs(resolved: Finding, finding: Finding) -> bool:
+    """Return True if a new finding may be the price of resolving an old one."""
+    return resolved.is_worse_than(finding) or resolved.check in _FIXED_WITH_LESS_REDUNDANCY
 
 
 # ── what could not be compared ───────────────────────────────────────────────────────────────

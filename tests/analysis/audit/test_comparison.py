@@ -230,3 +230,37 @@ def test_the_given_name_of_a_single_stack_prefixes_its_volumes(tmp_path, name, f
     report = Auditor(InProcess()).audit(versions.current, versions.old)
     assert list_new_checks(report) == checks
     assert not any("under the name" in line for line in report.caveats)
+
+
+WIKI = {
+    "image": "mediawiki:1.41",
+    "ports": ["80:80"],
+    "volumes": ["/mnt/nfs/uploads:/var/www/html/images"],
+    "healthcheck": {"test": "true", "interval": "10s"},
+}
+
+
+@pytest.mark.slow
+def test_a_new_limitation_fails_if_undoing_the_change_is_safe(tmp_path):
+    report = compare(tmp_path, {"wiki": WIKI | {"deploy": {"replicas": 2}}}, {"wiki": WIKI})
+    (entry,) = (entry for entry in report.entries if entry.finding.check == "broken-release")
+    assert entry.advice.startswith("undo the change")
+    assert report.decide_verdict() == "fail"
+
+
+READER = {"image": "copier:1", "volumes": ["rows:/source:ro"]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({"db": DB, "copier": READER}, {"db": PINNED, "copier": PINNED | READER}),
+        ({"app": APP | {"volumes": []}}, {"app": PINNED | APP}),
+    ],
+    ids=["pinned with its reader", "first data"],
+)
+def test_a_new_limitation_passes_if_it_protects_data(tmp_path, old, new):
+    report = compare(tmp_path, old, new)
+    assert any(entry.is_new and not entry.is_actionable for entry in report.entries)
+    assert not list_new_checks(report)

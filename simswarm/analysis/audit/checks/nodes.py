@@ -21,7 +21,6 @@ from simswarm.analysis.audit.experiments.weakness import (
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.model.audit import Check
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 
 _SINGLE_NODE_CAUSE = (
@@ -38,10 +37,11 @@ def report_no_leader(context: Context, crash: Crash) -> Weakness:
     """Report that a crash has left the managers without a quorum."""
     managers = context.setup.audit_input.scenario.cluster.manager_names
     lost = sum(node in managers for node in crash.nodes)
+    missing = "the only manager" if len(managers) == 1 else f"{lost} of {len(managers)} managers"
     return Weakness(
         "managers",
         f"the swarm cannot accept commands or replace tasks while {crash.description} is down",
-        f"without {lost} of {plural(len(managers), 'manager')}, the Raft quorum is lost",
+        f"without {missing}, the Raft quorum is lost",
         expectation={"name": "there is a quorum", "at_end": "raft.members_reachable > 0"},
     )
 

@@ -95,11 +95,14 @@ def _build_probe(reading: _Reading) -> Probe:
         expectation={"placement": {"service": name, "only": reading.nodes}},
         subjects=(str(data),),
     )
+    advice = f"give it the same placement constraints as {writers}"
+    if own := reading.reader.storage.local:
+        advice += f", but first copy its own data to that node: {', '.join(map(str, own))}"
     return Probe(
         service=name,
         description=f"a move of {name} away from the {data}",
         weakness=weakness,
-        fix_description=f"give it the same placement constraints as {writers}",
+        fix_description=advice,
         other_services=tuple(writer.name for writer in reading.writers),
         events=({"pause_node": reading.nodes}, {"update": {"service": name, "force": True}}),
     )

@@ -63,6 +63,16 @@ class Change:
         return self.is_renamed and any(entry.is_exclusive for entry in self.kept_directories)
 
     @property
+    def adds_data(self) -> bool:
+        """True if the new version keeps or reads data that the old one didn't."""
+        old, new = self.before.storage, self.after.storage
+        return (
+            not {*new.local, *new.read} <= {*old.local, *old.read}
+            or (new.has_data_mount and not old.has_data_mount)
+            or (new.has_versioned_data and not old.has_versioned_data)
+        )
+
+    @property
     def added_constraints(self) -> list[str]:
         """The placement constraints that only the new version has."""
         old = parse(self.before.spec.task.placement.constraints)

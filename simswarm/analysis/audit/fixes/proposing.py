@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from simswarm.analysis.audit.checks.doubtful_pins import list_services_pinned_by_role
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
@@ -55,7 +56,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         finding.service
         for finding in findings
         if finding.check == "data-left-behind" and finding.service
-        if not isinstance(finding.experiment, Probe)  # A reader belongs on the writer's node.
+        if _find_reader_probe(finding) is None  # A reader belongs on the writer's node.
     ]
     pins = {name: pin for pin in plan_node_pins(setup, losing) for name in pin.services}
     result = {}
@@ -66,7 +67,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         if finding.check == "quorum" and isinstance(finding.experiment, Release):
             result[finding.key] = Proposal(_ONE_MEMBER_AT_A_TIME)
             continue
-        if (advice := _find_advice(finding)) is not None:
+        if (advice := _find_advice(setup, finding)) is not None:
             result[finding.key] = Proposal(advice)
             continue
         profile = setup.profiles[finding.service or ""]
@@ -76,20 +77,32 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
     return result
 
 
-def _find_advice(finding: Finding) -> str | None:
+def _find_advice(setup: Setup, finding: Finding) -> str | None:
     """Return the advice for a finding that no override file can fix, or None for any other."""
     match finding.check, finding.experiment:
         case "managers", Crash(domain=Domain(kind=kind)):
             return (
                 f"spread three or five managers over three {kind}s, with no majority in any one; "
                 f"two {kind}s can't keep a quorum, so a third {kind} is needed"
+                f"{_warn_of_unpinning(setup)}"
             )
         case "managers", _:
-            return "use three managers, or five, with no majority in any one zone or rack"
+            advice = "use three managers, or five, with no majority in any one zone or rack"
+            return advice + _warn_of_unpinning(setup)
         case "no-room", _:
             options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
             return ", or ".join(["add an eligible node", *options])
     return _ADVICE.get(finding.check)
+
+
+def _warn_of_unpinning(setup: Setup) -> str:
+    """Return the trade-off of adding managers as a suffix for advice, or "" if there is none."""
+    if names := list_services_pinned_by_role(setup):
+        return (
+            f"; but first pin {', '.join(names)} by host name or label, because with more "
+            "managers, a constraint on node.role no longer keeps a task with its data"
+        )
+    return ""
 
 
 def _guard_against_restart(
@@ -124,6 +137,8 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
     match finding.check:
         case "out-of-memory":
             return Proposal(advise_on_memory(setup, profile))
+        case "data-left-behind" if (reader := _find_reader_probe(finding)) is not None:
+            return Proposal(_advise_reader_with_own_data(profile, reader))
         case "data-left-behind":
             return propose_data_fix(profile, pin)
         case "broken-release" | "deploy-loses-requests":
@@ -156,6 +171,22 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
             keys = {("deploy", "placement", "preferences"): [{"spread": "node.labels.zone"}]}
             return Proposal("spread the service over zones (takes effect at its next deploy)", keys)
     return _propose_placement_fix(setup, finding, profile)
+
+
+def _find_reader_probe(finding: Finding) -> Probe | None:
+    """Return the probe that parts the service of a data finding from data that it only reads."""
+    experiments = (item.experiment for item in (finding, *finding.alternatives))
+    return next((item for item in experiments if isinstance(item, Probe)), None)
+
+
+def _advise_reader_with_own_data(profile: Profile, probe: Probe) -> str:
+    """Return advice for a service that can lose both its own data and the data that it reads."""
+    advice = f"{probe.fix_description}; on other nodes, {probe.weakness.message}"
+    storage = profile.storage
+    if storage.is_volume_missing or storage.unnamed or storage.lacks_hostname or profile.tasks > 1:
+        # The constraints alone don't keep its own data.
+        return f"{propose_data_fix(profile, None).description}; also {advice}"
+    return advice
 
 
 def _is_zone_failure(experiment: Experiment) -> bool:

@@ -171,15 +171,15 @@ def _find_proposals_to_drop(
     baseline = trial.setup.baseline
     for key, proposal in chosen.items():
         if baseline is None or key[1] not in baseline.services:
-            yield key, f"none found; with {proposal.description}, the service never starts"
+            yield key, f"none found; the service never starts with this: {proposal.description}"
         elif incomplete_reason := _find_inconclusive_reason(before[key], original, trial):
             yield (
                 key,
-                f"{proposal.description} may help, but its test was inconclusive: "
+                f"{proposal.description}; this may help, but its test was inconclusive: "
                 f"{incomplete_reason}",
             )
         elif key in after and not _is_improvement(after[key], before[key]):
-            yield key, f"none found; a test with {proposal.description} showed no improvement"
+            yield key, f"none found; this showed no improvement in a test: {proposal.description}"
 
 
 def _find_inconclusive_reason(

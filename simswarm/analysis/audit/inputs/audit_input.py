@@ -91,10 +91,19 @@ class AuditInput:
 
     def find_real_node(self, spec: ServiceSpec) -> Node | None:
         """Return the node that runs a service's only task in the real swarm, if that is known."""
+        host = self.task_hosts.get(spec.name)
+        return next((node for node in self._list_real_nodes(spec) if node.hostname == host), None)
+
+    def find_nodes_with_volume(self, spec: ServiceSpec, volume: str) -> list[Node]:
+        """Return the nodes that have a service's volume according to `cluster.existing`."""
+        names = self.scenario.cluster.existing.volumes.get(volume, ())
+        return [node for node in self._list_real_nodes(spec) if node.name in names]
+
+    def _list_real_nodes(self, spec: ServiceSpec) -> list[Node]:
+        """Return the nodes, unless a service's constraints can't be evaluated on them."""
         if any("node.ip" in text.lower() for text in spec.task.placement.constraints):
-            return None  # An assumed label stands for the address, and may be on any node.
-        host, nodes = self.task_hosts.get(spec.name), build_scheduler_nodes(self.scenario.cluster)
-        return next((node for node in nodes if node.hostname == host), None)
+            return []  # An assumed label stands for the address, and may be on any node.
+        return list(build_scheduler_nodes(self.scenario.cluster))
 
     def has_known_capacity(self, spec: ServiceSpec) -> bool:
         """Return True if no assumption decides how many tasks of a service fit on the nodes."""

@@ -109,3 +109,14 @@ def test_a_new_pin_is_checked_against_the_running_swarm(capsys, monkeypatch):
     assert (code, report["unchecked"]) == (1, [])
     assert report["findings"][0]["check"] == "data-left-behind"
     assert simswarm.run(report["findings"][0]["scenario"]).verdict == "fail"
+
+
+@pytest.mark.parametrize(
+    ("nodes", "is_doubtful"), [(["m1"], True), (["w1"], False), (["m1", "w1"], False)]
+)
+@pytest.mark.parametrize("name", ["", "shop"])
+def test_a_pin_must_allow_a_node_with_the_existing_volume(name, nodes, is_doubtful):
+    cluster = {"managers": 1, "workers": 1, "existing": {"volumes": {"data": nodes}}}
+    Path("on.yaml").write_text(format_scenario_data({"simswarm": 1, "cluster": cluster}))
+    file = write_stack("stack.yml", "node.hostname == w1")
+    assert bool(list_doubts(file, InputOptions(on=Path("on.yaml")), name)) == is_doubtful

@@ -30,6 +30,7 @@ def propose(tmp_path, service, check, severity, **scenario):
         service=name,
         key=(check, name),
         severity=severity,
+        alternatives=(),
         experiment=Crash(("m1",)),
         cause="",
     )

@@ -33,6 +33,7 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
     setup = Setup(audit_input, known, SimpleNamespace(services=known))
     found = [
         SimpleNamespace(
+            alternatives=(),
             experiment=Release(name, "good"),
             check=check,
             service=name,
@@ -140,7 +141,9 @@ def test_no_pin_separates_writers_from_each_other_or_from_their_data(tmp_path, o
 def describe_fix(audit_input, check, services=("app",)):
     known = build_profiles(audit_input)
     found = [
-        SimpleNamespace(experiment=None, check=kind, service=name, key=(kind, name))
+        SimpleNamespace(
+            alternatives=(), experiment=None, check=kind, service=name, key=(kind, name)
+        )
         for kind in dict.fromkeys(("data-left-behind", check))
         for name in services
     ]
@@ -168,7 +171,7 @@ def test_advice_on_a_constraint_protects_the_data_that_its_label_pins(tmp_path):
     audit_input = subject_of(tmp_path, services)
     setup, key = Setup(audit_input, build_profiles(audit_input)), ("single-node", "app")
     found = SimpleNamespace(
-        experiment=None, check=key[0], service="app", key=key, severity="outage"
+        alternatives=(), experiment=None, check=key[0], service="app", key=key, severity="outage"
     )
     assert "db can lose data" in build_proposals(setup, [found])[key].description
 
