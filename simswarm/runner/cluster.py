@@ -175,6 +175,8 @@ class Cluster:
         if self._runner.begin_failure:
             raise NotConverged(self._runner.begin_failure)
         self._action_count = 0
+        self._unchecked_commands: dict[int, str] = {}
+        """The verbs of the actions whose commands must still succeed, by action number."""
         self._files = NamedFiles(Path())
         self._env = SwarmEnvironment(self._advance_simulation_to, self._send_command_line)
 
@@ -230,12 +232,17 @@ class Cluster:
 
         Raises:
             NotConverged: The swarm didn't converge before the timeout.
+            CommandFailed: A command that `act` sent without `may_fail` has failed.
             ValueError: The arguments are missing, conflicting or malformed.
             Exception: Any uncaught error of a process in `env`. Time stops at that moment.
         """
         self._env.require_outside_process("advance(…)", "use `yield swarm.env.timeout(SECONDS)`")
         if until == "converged":
-            self._wait_until_converged(parse_duration_argument("10m" if span is None else span))
+            try:
+                self._wait_until_converged(parse_duration_argument("10m" if span is None else span))
+            except NotConverged:
+                self._raise_if_action_failed()  # It may be the cause.
+                raise
         else:
             if (span is None) == (until is None):
                 raise ValueError("advance() takes either a duration or until=, such as '30s'")
@@ -245,7 +252,19 @@ class Cluster:
                 self._advance_to(self._runner.end + parse_duration_argument(span))
             else:
                 self._advance_to(parse_duration_argument(until or 0))
+        self._raise_if_action_failed()
         return self.now
+
+    def _raise_if_action_failed(self) -> None:
+        """Raise `CommandFailed`, once, for an action whose command has failed since `act`."""
+        executor = self._runner.simulation.actions
+        for number, verb in list(self._unchecked_commands.items()):
+            if executor.commands_ended[number] < executor.commands_sent[number]:
+                continue
+            del self._unchecked_commands[number]
+            if reason := executor.failures.get(number):
+                hint = "if that is intended, pass may_fail=True"
+                raise CommandFailed(f"the earlier action '{verb}' failed: {reason} ({hint})")
 
     def _advance_to(self, to: Instant) -> None:
         require_end_within_limit(to)
@@ -315,6 +334,7 @@ class Cluster:
         poll = self._send_command(action)
         while (output := poll()) is None:
             self._advance_to(self._runner.end + STEP)
+        self._raise_if_action_failed()
         return output
 
     def _send_command_line(self, line: str, stdin: str | bytes) -> Poll:
@@ -376,6 +396,7 @@ class Cluster:
         self._env.require_outside_process(f"{verb}(…)", instead)
         trace_length, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
+        self._unchecked_commands.pop(self._action_count, None)  # It is checked below.
         while self._runner.simulation.clients.open and self._runner.end < limit:
             self._advance_to(self._runner.end + STEP)
         calls = [
@@ -473,6 +494,10 @@ class Cluster:
     def act(self, **action: Any) -> None:
         """Execute any action of the scenario format now, without advancing simulated time.
 
+        An action such as `demote` or `scale` only sends a command. If the command fails, the next
+        `advance` or `docker` that ends after the failure raises `CommandFailed`, unless the action
+        has `may_fail=True`.
+
         Args:
             **action: The keys of a scenario event without its trigger, as in `act(link={"from":
                 "m1", "loss": "5%"})`. See `docs/reference/scenario-format.md`. With
@@ -502,6 +527,8 @@ class Cluster:
         self._action_count += 1
         executor = self._runner.simulation.actions
         done = executor.perform(self._action_count, event)
+        if executor.commands_sent[self._action_count] and not event.may_fail:
+            self._unchecked_commands[self._action_count] = event.verb
         if event.undo_after is not None:
             self._runner.world.env.call_in(event.undo_after, partial(executor.undo, event), done)
 

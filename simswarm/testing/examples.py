@@ -14,6 +14,11 @@ from hypothesis.core import encode_failure
 from hypothesis.stateful import RuleBasedStateMachine
 
 
+def get_running_example() -> object | None:
+    """Return an object that identifies the running Hypothesis example, or None outside one."""
+    return current_build_context().data if currently_in_test_context() else None
+
+
 def get_example_encoder() -> Callable[[], str] | None:
     """Return a function that encodes the running Hypothesis example, or None outside Hypothesis.
 

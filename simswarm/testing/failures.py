@@ -4,8 +4,8 @@
     again                simswarm run .simswarm/failures/test_web-3e1d.swarm.yaml
     look                 simswarm replay .simswarm/failures/test_web-3e1d.swrun
 
-Every run in a test is registered here. The newest one is the one that failed, because hypothesis
-runs its smallest example last.
+Every run in a test is registered here. Of a Hypothesis test, only the runs of the newest example
+are kept: that is the one that failed, because Hypothesis runs its smallest example last.
 
 Invariants:
     I1. The saved scenario is complete: it needs neither the test nor its seed.
@@ -52,33 +52,41 @@ class CheckFailed(AssertionError):
     """Raised when a swarm violates an invariant or a scenario's expectation during a test."""
 
 
-_registered_runs: list[tuple[Source, Callable[[], str] | None]] = []
+class _RegisteredRun(NamedTuple):
+    source: Source
+    example: object | None = None
+    """The Hypothesis example that created the run, if any."""
+    encode_example: Callable[[], str] | None = None
+
+
+_registered_runs: list[_RegisteredRun] = []
 
 
 def save_if_test_fails(source: Source) -> None:
-    """Register a run of the current test, to be saved if the test fails."""
-    example = None
+    """Register a run of the current test, and forget the runs of earlier Hypothesis examples."""
+    new = _RegisteredRun(source)
     if "hypothesis" in sys.modules:
-        from simswarm.testing.examples import get_example_encoder
+        from simswarm.testing.examples import get_example_encoder, get_running_example
 
-        example = get_example_encoder()
-    _registered_runs[:] = [(source, example)]
+        new = _RegisteredRun(source, get_running_example(), get_example_encoder())
+    kept = [run for run in _registered_runs if run.example is None or run.example is new.example]
+    _registered_runs[:] = [*kept, new]
 
 
-def clear_registered_run() -> None:
-    """Clear the registered run before the next test begins."""
+def clear_registered_runs() -> None:
+    """Clear the registered runs before the next test begins."""
     _registered_runs.clear()
 
 
-def get_last_run() -> Source | None:
-    """Return the most recent run of the current test, or None if there is none."""
-    return _registered_runs[-1][0] if _registered_runs else None
+def get_runs() -> list[Source]:
+    """Return the runs of the current test or its latest example, oldest first."""
+    return [run.source for run in _registered_runs]
 
 
 def get_last_example() -> str:
     """Return the encoded Hypothesis example of the most recent run, or an empty string."""
-    example = _registered_runs[-1][1] if _registered_runs else None
-    return "" if example is None else example()
+    encode = _registered_runs[-1].encode_example if _registered_runs else None
+    return "" if encode is None else encode()
 
 
 class SavedRun(NamedTuple):

@@ -141,6 +141,9 @@ class SwarmMachine(RuleBasedStateMachine):
     def do(self, **action: Any) -> None:
         """Execute and record a scenario event.
 
+        If the event's command fails, the example fails with `CommandFailed` once time has advanced.
+        Pass `may_fail=True` if a fault may break the command, as the built-in rules do.
+
         Args:
             **action: The event in scenario syntax, as in `self.do(crash="m1")`.
         """
@@ -161,7 +164,7 @@ class SwarmMachine(RuleBasedStateMachine):
         name = next(name for name in SERVICES if name not in self.services)
         self.services[name] = replicas
         flags = f"--name {name} --replicas {replicas} {CONTINUE_FLAGS}"
-        self.do(docker=f"service create {flags} {IMAGES[0]}")
+        self.do(docker=f"service create {flags} {IMAGES[0]}", may_fail=True)
 
     @precondition(lambda self: self.services)
     @rule(index=_INDEX, replicas=st.integers(0, 6))
@@ -174,7 +177,7 @@ class SwarmMachine(RuleBasedStateMachine):
         """
         name = self._choose_service_to_change(index)
         self.services[name] = replicas
-        self.do(scale={name: replicas})
+        self.do(scale={name: replicas}, may_fail=True)
 
     @precondition(lambda self: self.services)
     @rule(index=_INDEX, image=st.sampled_from(IMAGES[::-1]))
@@ -186,7 +189,7 @@ class SwarmMachine(RuleBasedStateMachine):
             image: The new image. It is ignored if `stack` is set.
         """
         change = {"image": image} if self.stack is None else {"force": True}
-        self.do(update={"service": self._choose_service_to_change(index), **change})
+        self.do(update={"service": self._choose_service_to_change(index), **change}, may_fail=True)
 
     @precondition(lambda self: self.services)
     @rule(index=_INDEX)
@@ -196,7 +199,7 @@ class SwarmMachine(RuleBasedStateMachine):
         Args:
             index: Selects the service, modulo the number of services.
         """
-        self.do(rollback=self._choose_service_to_change(index))
+        self.do(rollback=self._choose_service_to_change(index), may_fail=True)
 
     def _choose_service_to_change(self, index: int) -> str:
         name = _pick_name(list(self.services), index)
@@ -213,7 +216,7 @@ class SwarmMachine(RuleBasedStateMachine):
         """
         name = _pick_name(list(self.services), index)
         del self.services[name]
-        self.do(remove={"service": name})
+        self.do(remove={"service": name}, may_fail=True)
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
@@ -279,7 +282,7 @@ class SwarmMachine(RuleBasedStateMachine):
         name = _pick_name(self.nodes, index)
         if name not in self.drained:
             self.drained.append(name)
-        self.do(drain=name)
+        self.do(drain=name, may_fail=True)
 
     @precondition(lambda self: self.drained)
     @rule(index=_INDEX)
@@ -291,7 +294,7 @@ class SwarmMachine(RuleBasedStateMachine):
         """
         name = _pick_name(self.drained, index)
         self.drained.remove(name)
-        self.do(activate=name)
+        self.do(activate=name, may_fail=True)
 
     # ── network and time ─────────────────────────────────────────────────────────────────────
 
@@ -364,7 +367,7 @@ class SwarmMachine(RuleBasedStateMachine):
             self.do(restart=list(self.down))
         if self.drained:
             self.advance("60s")  # until there is a leader again
-            self.do(activate=list(self.drained))
+            self.do(activate=list(self.drained), may_fail=True)
         if self.stack is not None:
             self._restore_stack()
         self._require_convergence("of healing")
@@ -393,7 +396,7 @@ class SwarmMachine(RuleBasedStateMachine):
                 forgotten := self._find_services_with_dropped_tasks()
             ):
                 for name in forgotten:
-                    self.do(update={"service": name, "force": True})
+                    self.do(update={"service": name, "force": True}, may_fail=True)
                 self._wait_for_convergence()
             if self._not_converged:
                 raise CheckFailed(f"within {self.settle} {since}: {self._not_converged}")

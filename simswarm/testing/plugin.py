@@ -12,7 +12,7 @@
 
 Invariants:
     I1. Only pytest is imported until a test needs a swarm or a scenario file is found.
-    I2. A test fails if its swarm violates an invariant, whatever the test asserts.
+    I2. A test fails if one of its swarms violates an invariant, whatever the test asserts.
 
 Failed runs are saved by `failures.py`, and scenario files are run by `items.py`.
 """
@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from importlib import import_module
 from pathlib import Path
@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 SUFFIX = ".swarm.yaml"
 SECTION = "simswarm"
 FAILURES = "simswarm.testing.failures"
+MAX_SAVED_RUNS = 10
+"""The number of a test's newest runs that are saved, since saving a run repeats it."""
 MARKER = (
     "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): configure the fixtures "
     "`swarm`, `new_swarm` and `docker_swarm` with the arguments of simswarm.Cluster. `seeds` runs "
@@ -289,7 +291,7 @@ def pytest_runtest_protocol(
     """Record the current test, and clear the runs registered by the previous test."""
     item.config.stash[_TEST] = item
     if FAILURES in sys.modules:
-        sys.modules[FAILURES].clear_registered_run()
+        sys.modules[FAILURES].clear_registered_runs()
     return (yield)
 
 
@@ -304,8 +306,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         raise
     if problems := unreported():
         pytest.fail(problems, pytrace=False)
-    source = _get_last_run()
-    violations = getattr(source, "violations", ())
+    violations = [found for source in _get_runs() for found in _get_violations(source)]
     if violations:
         text = "\n".join(f"{name}: {violation}" for name, violation in violations)
         pytest.fail(f"the swarm violated an invariant\n{text}", pytrace=False)
@@ -333,13 +334,17 @@ def pytest_runtest_makereport(
     return report
 
 
-def _get_last_run() -> Any:
-    return sys.modules[FAILURES].get_last_run() if FAILURES in sys.modules else None
+def _get_runs() -> list[Any]:
+    return sys.modules[FAILURES].get_runs() if FAILURES in sys.modules else []
+
+
+def _get_violations(source: object) -> Sequence[tuple[str, object]]:
+    return getattr(source, "violations", ())
 
 
 def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[str]:
-    source = _get_last_run()
-    if source is None:
+    sources = _get_runs()
+    if not sources:
         return []
     from simswarm.testing import failures
 
@@ -350,19 +355,33 @@ def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[
         words.append(f"--simswarm-seed={seed}")
     if example := failures.get_last_example():
         words.append(f"--simswarm-example={example}")
-    by_check = isinstance(error, failures.CheckFailed) or bool(getattr(source, "violations", ()))
     folder, command = failures.get_runs_directory(item.config), shlex.join(words)
-    try:
-        return failures.save_run(source, folder, item.name, command, by_check=by_check).lines()
-    except OSError as error:
-        return [f"the run can't be saved: {error}"]
+    lines = []
+    omitted = 0
+    for number, source in enumerate(sources, 1):
+        has_violations = bool(_get_violations(source))
+        if number <= len(sources) - MAX_SAVED_RUNS and not has_violations:
+            omitted += 1
+            continue
+        if len(sources) > 1:
+            lines.append(f"swarm {number} of {len(sources)}")
+        by_check = isinstance(error, failures.CheckFailed) or has_violations
+        try:
+            saved = failures.save_run(source, folder, item.name, command, by_check=by_check)
+        except OSError as problem:
+            lines.append(f"the run can't be saved: {problem}")
+        else:
+            lines += saved.lines()
+    if omitted:
+        lines.append(f"earlier swarms that violated no invariant and weren't saved: {omitted}")
+    return lines
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print how many failed runs were saved, and where."""
     failed = terminalreporter.stats.get("failed", ())
     texts = [text for report in failed for name, text in report.sections if name == SECTION]
-    kept = sum("simswarm replay" in text for text in texts)
+    kept = sum(text.count("simswarm replay") for text in texts)
     if kept:
         from simswarm.testing.failures import get_runs_directory
 

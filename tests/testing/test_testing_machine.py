@@ -13,7 +13,7 @@ from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.manager.orchestrator import replicated
 from simswarm.swarm.raft import quorum
 from simswarm.testing import SwarmMachine
-from simswarm.testing.failures import get_last_run
+from simswarm.testing.failures import get_runs
 from simswarm.testing.machine import CONTINUE_FLAGS
 from simswarm.testing.recorded import RecordedCluster
 
@@ -148,9 +148,9 @@ def test_rules_and_invariants_can_be_added():
 
     error, _text = failure(Promising)
     assert "two" in str(error)
-    assert isinstance(get_last_run(), Promising)
-    assert "name two" in get_last_run().scenario_text("it", None)
-    assert "expect" not in get_last_run().scenario_text("it", None)  # it ends where it failed
+    assert isinstance(get_runs()[-1], Promising)
+    assert "name two" in get_runs()[-1].scenario_text("it", None)
+    assert "expect" not in get_runs()[-1].scenario_text("it", None)  # it ends where it failed
 
 
 class Shop(SwarmMachine):

@@ -11,6 +11,9 @@ caught up. Faults that only slow things down don't count.
 Outages are derived from events. A manager that isn't known beforehand (`leader`, `random(2, m)`)
 counts by number; a condition (`when`) may fire at any time; a fault without an end lasts forever.
 
+With `follow_roles`, every node that an event may promote counts as a manager, and the limit is a
+minority of the smallest group that demotions may leave.
+
 Invariants:
     I1. With `keep_quorum`, at every instant a majority of the managers is healthy, as far as that
         is known beforehand.
@@ -25,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, assert_never
 
+from simswarm.runner.faults.role_changes import find_role_change, list_possible_managers
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent, At
 from simswarm.scenario.grammar.quantities import WHOLE
@@ -111,10 +115,19 @@ def keeps_quorum(scenario: Scenario) -> bool:
 
 
 class _OutageFinder:
-    def __init__(self, scenario: Scenario) -> None:
+    def __init__(self, scenario: Scenario, *, follow_roles: bool = False) -> None:
         self._events = scenario.events
-        self._managers = scenario.cluster.manager_names
-        self._boot = max(map(scenario.cluster.boot_time, self._managers))
+        initial = scenario.cluster.manager_names
+        self._managers = list_possible_managers(scenario) if follow_roles else initial
+        self._promoted = self._managers[len(initial) :]
+        self._demotions = [
+            (event, demoted)
+            for event in scenario.events
+            if follow_roles and (demoted := find_role_change(scenario, event.action).demoted)
+        ]
+        self._boot = max(map(scenario.cluster.boot_time, initial))
+        if self._promoted:
+            self._boot = scenario.cluster.max_boot_time
         self._network = scenario.cluster.physical_network
         self._labels = {machine.name: dict(machine.labels) for machine in scenario.cluster.machines}
 
@@ -135,6 +148,19 @@ class _OutageFinder:
         yield Outage(
             start, end, managers.names, min(managers.unknown, len(self._managers)), loses_disk
         )
+
+    def count_fewest_managers(self, until: Instant) -> int:
+        """Return a lower bound on the number of managers at any time before `until`."""
+        demoted: list[Target] = []
+        for event, targets in self._demotions:
+            if (self._find_firing_time(event) or 0) >= until:
+                continue
+            if isinstance(event.trigger, Every) and self._resolve_managers(targets).unknown:
+                return 1  # Every firing may demote another manager.
+            demoted += targets
+        names, unknown = self._resolve_managers(demoted)
+        remaining = set(self._managers) - set(self._promoted) - set(names)
+        return max(1, len(remaining) - unknown)
 
     # ── times ────────────────────────────────────────────────────────────────────────────────
 
@@ -273,7 +299,7 @@ class _OutageFinder:
             case Group.MANAGERS | Group.ALL:
                 return ManagerSet(managers)
             case Group.WORKERS:
-                return ManagerSet(())
+                return ManagerSet(self._promoted)
             case Group.LEADER:
                 return ManagerSet((), 1)
             case Group.FOLLOWERS:
@@ -285,7 +311,9 @@ class _OutageFinder:
             case LabelSelector(key, value, equal):
                 labels = self._labels
                 found = (
-                    manager for manager in managers if (labels[manager].get(key) == value) == equal
+                    manager
+                    for manager in managers
+                    if (labels.get(manager, {}).get(key) == value) == equal
                 )
                 return ManagerSet(tuple(found))
             case Random(drawn, of):
@@ -304,10 +332,14 @@ def blocks_messages(action: actions.LinkFault) -> bool:
 class Budget:
     """Tracks the manager outages of a scenario, and rejects faults that would exceed the limits."""
 
-    def __init__(self, scenario: Scenario, *, keep_quorum: bool) -> None:
-        self._finder = _OutageFinder(scenario)
+    def __init__(
+        self, scenario: Scenario, *, keep_quorum: bool, follow_roles: bool = False
+    ) -> None:
+        self._finder = _OutageFinder(scenario, follow_roles=follow_roles and keep_quorum)
         self._keep_quorum = keep_quorum
-        self._outages = find_outages(scenario, scenario.events)
+        self._outages = [
+            outage for event in scenario.events for outage in self._finder.outages(event)
+        ]
         self.minority = count_tolerated_failures(scenario.cluster.managers)
 
     def spend(self, events: Iterable[Event]) -> bool:
@@ -317,7 +349,9 @@ class Budget:
         """
         new = [outage for event in events for outage in self._finder.outages(event)]
         total = [*self._outages, *new]
-        if self._keep_quorum and count_peak_faulty_managers(total, new) > self.minority:
+        end = max((outage.end for outage in new), default=0) + CATCH_UP_TIME
+        tolerated = count_tolerated_failures(self._finder.count_fewest_managers(end))
+        if self._keep_quorum and count_peak_faulty_managers(total, new) > tolerated:
             return False
         loses_disks = any(outage.disk for outage in new)
         if (

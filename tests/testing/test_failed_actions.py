@@ -1,0 +1,27 @@
+"""A command that `act` or `do` sends can't fail unnoticed."""
+
+import pytest
+
+from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.testing import SwarmMachine
+
+
+def test_a_refused_command_is_raised_once_by_the_next_advance():
+    swarm = Cluster(1, 0)
+    swarm.act(demote="m1", may_fail=True)
+    swarm.advance(1)
+    swarm.act(demote="m1")
+    with pytest.raises(CommandFailed, match=r"'demote' failed: .*last manager"):
+        swarm.advance(1)
+    swarm.advance(1)
+
+
+def test_a_refused_command_fails_the_example_of_a_machine():
+    class Single(SwarmMachine):
+        managers, workers = 1, 0
+
+    machine = Single()
+    machine.form(seed=1)
+    machine.do(demote="m1")
+    with pytest.raises(CommandFailed, match="last manager"):
+        machine.teardown()
