@@ -81,6 +81,7 @@ def _get_package_version(package: str, default: str = "missing") -> str:
 def _describe_docker_engine() -> str:
     socket = os.environ.get("DOCKER_HOST", "unix:///var/run/docker.sock").removeprefix("unix://")
     if socket.startswith("/") and not os.path.exists(socket):
-        return "not found; required for live runs"
+        origin = f" at {socket} (DOCKER_HOST)" if "DOCKER_HOST" in os.environ else ""
+        return f"not found{origin}; required for live runs"
     client = shutil.which("docker")
     return f"at {socket}" + (f", client {client}" if client else "")

@@ -507,6 +507,8 @@ def _print_no_violation(search: Search) -> None:
             print_text(
                 f"  undecided in {count:,} of {totals.runs:,} runs: {name.removeprefix(UNMET)}"
             )
+    if totals.undecided_seeds and state.verbose:
+        print_text(f"  undecided seeds: {', '.join(map(str, sorted(totals.undecided_seeds)))}")
     if seen and state.verbose:
         print_text(f"  reached: {', '.join(seen)}")
     if search.unreached_goals:

@@ -20,6 +20,7 @@ from simswarm.swarm.base.words import plural
 if TYPE_CHECKING:
     from simswarm.analysis.sweep.table import Table
     from simswarm.report.figure import Drawing
+    from simswarm.runner.journal import Row
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
@@ -144,9 +145,12 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         raise InvalidUsage(f"--by {by}: {varied}")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band requires --by; {varied}")
-    samples = table.samples(name, [by] if by and kind == "ecdf" else table.grid)
+    paths = [by] if by and kind == "ecdf" else table.grid
+    samples = table.samples(name, paths)
     for label, sample in samples.items():
         print_status(f"  {label}: {plural(sample.size, 'run')}  {sample.summary}")
+    for note in table.list_notes(paths):
+        print_status(f"note: {note}")
     for note in build_censoring_notes(samples.values()):
         print_status(note)
     try:
@@ -162,11 +166,24 @@ def _read_table(folder: Path) -> Table:
     path = folder / "runs.csv"
     if not path.exists():
         raise InvalidUsage(f"{folder}: not a sweep directory, because it has no runs.csv")
-    rows = [{key: value or None for key, value in row.items()} for row in read_csv(path)]
+    rows: list[Row] = [{key: value or None for key, value in row.items()} for row in read_csv(path)]
     columns = list(rows[0]) if rows else []
     grid = columns[1 : columns.index("seed")] if "seed" in columns else []
     measures = [name.removesuffix(".waited") for name in columns if name.endswith(".waited")]
+    notes = _read_notes(folder)
+    for row in rows:
+        row["notes"] = notes.get((row.get("cell", ""), row.get("seed", "")), [])
     return Table(folder.name, tuple(grid), tuple(measures), rows, _read_scenario(folder))
+
+
+def _read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:
+    from simswarm.analysis.sweep.notes import read_notes
+
+    try:
+        return read_notes(folder)
+    except (OSError, ValueError, RecursionError):
+        print_status("  the sweep's journal can't be read, so notes such as rollbacks are missing")
+        return {}
 
 
 def _read_scenario(folder: Path) -> Scenario | None:

@@ -43,10 +43,17 @@ def replay(
 
     opened = open_bundle(bundle)
     _warn_if_other_version(opened)
+    if "live" in opened.result and verify:
+        raise InvalidUsage(
+            "a real run can't be repeated, so --verify can't check it; compare it with the "
+            "simulation instead: simswarm validate SCENARIO --bundle BUNDLE"
+        )
     if "live" in opened.result:
         warn("warning: a real run can't be repeated; this simulates its scenario")
     if to is not None:
-        _print_swarm_state_at(load_locked(opened.lock), parse_duration_option(to, "--to"))
+        stop = parse_duration_option(to, "--to")
+        _print_swarm_state_at(load_locked(opened.lock), stop)
+        _note_if_past_end(opened, stop)
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
     finished_run = run_with_progress(
@@ -87,6 +94,13 @@ def _warn_if_other_version(opened: Bundle) -> None:
             f"{MODEL_VERSION}, so the run may differ; "
             f"an exact replay needs simswarm {version} with model version {recorded}"
         )
+
+
+def _note_if_past_end(opened: Bundle, to: int) -> None:
+    """Say so if a replay has continued beyond the time that the bundle's verdict covers."""
+    end = opened.result.get("simulated_seconds")
+    if isinstance(end, int | float) and to / 1e9 > end:
+        warn(f"note: the saved run ended at {end:g} s; this replay continued past its end")
 
 
 def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
@@ -133,7 +147,9 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
     from simswarm.cli import show
 
     show.print_run_story(Story().tell(runner.world.trace))
-    put(f"at {runner.end / 1e9:g} s")
+    put(
+        f"at {runner.end / 1e9:g} s, in the managers' view ('leader' and '(off)' are actual states)"
+    )
     for name, node in snapshot["nodes"].items():
         flags = "leader" if node["leader"] else node["role"]
         up = "" if node["up"] else "  (off)"

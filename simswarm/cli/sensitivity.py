@@ -154,9 +154,10 @@ def _describe_verdict_change(flip: VerdictThreshold | VerdictChange, seeds: int)
     passed = f"{round(flip.pass_rate * seeds)} of {plural(seeds, 'seed')}"
     if isinstance(flip, VerdictChange):
         return f"'{flip.expectation}' passes for {passed} with {flip.value}"
+    otherwise = f"but for {passed}" if flip.pass_rate else "and fails"
     return (
         f"'{flip.expectation}' passes for all seeds at {format_time(flip.passes_at, digits=6)}, "
-        f"but for {passed} at {format_time(flip.fails_at, digits=6)}"
+        f"{otherwise} at {format_time(flip.fails_at, digits=6)}"
     )
 
 

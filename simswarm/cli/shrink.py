@@ -17,6 +17,7 @@ from simswarm.files.userfiles import check_writable, open_file, protecting_input
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
+    from simswarm.hunt.swarm.failures import Failure
     from simswarm.hunt.target import Counterexample, OnText
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
@@ -143,7 +144,20 @@ def _shrink_swarm_run(opened: Bundle, scenario: Scenario, on_text: OnText) -> Co
     outcome = run_scenario(scenario)
     if outcome.failure is None:
         raise _make_no_failure_error(opened)
+    _print_other_failures(outcome.failure, outcome.failures[1:])
     return shrink_scenario(scenario, outcome, on_text)
+
+
+def _print_other_failures(kept: Failure, others: tuple[Failure, ...]) -> None:
+    """Say which failure shrinking preserves, if the run has several."""
+    if not others:
+        return
+    names = ", ".join(f"'{failure.name}'" for failure in others)
+    print_status(f"shrinking keeps only the failure of '{kept.name}'; the run also failed {names}")
+    if kept.kind == "expectation":
+        print_status(
+            "  to shrink another, leave only that one in `expect`, then run and shrink again"
+        )
 
 
 def _has_failed(opened: Bundle) -> bool:

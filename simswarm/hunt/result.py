@@ -55,10 +55,6 @@ VERDICTS: dict[str, Verdict] = {
     UNKNOWN: "undecided",
     UNCHECKED: "undecided",
 }
-UNDECIDED_REASONS = {
-    NOT_RECOVERABLE: "not recoverable: too few disks remain for a quorum; no violation was found",
-    UNKNOWN: "unknown: the linearizability check reached its search limit",
-}
 
 
 class HuntRun(Run):
@@ -100,7 +96,11 @@ class HuntRun(Run):
     @property
     def why_undecided(self) -> str:
         """The reason why the verdict is undecided, apart from `unmet_premises`; may be empty."""
-        return UNDECIDED_REASONS.get(self.outcome.verdict, "")
+        if self.outcome.verdict == NOT_RECOVERABLE:
+            return f"not recoverable: {self.outcome.message}; no violation was found"
+        if self.outcome.verdict == UNKNOWN:
+            return "unknown: the linearizability check reached its search limit"
+        return ""
 
 
 def perform(

@@ -54,6 +54,7 @@ class Totals:
     counters: dict[str, int] = field(default_factory=dict)
     failed: list[tuple[int, str, str]] = field(default_factory=list)
     """The (seed, invariant, message) of each violation."""
+    undecided_seeds: list[int] = field(default_factory=list)
 
     def add_run(self, seed: int, outcome: Outcome) -> None:
         """Add the outcome of one run to the totals."""
@@ -67,6 +68,7 @@ class Totals:
                 unknown=outcome.verdict == UNKNOWN,
                 counters=outcome.counters,
                 failed=failed,
+                undecided_seeds=[seed] if outcome.verdict == UNKNOWN else [],
             )
         )
 
@@ -81,6 +83,7 @@ class Totals:
         for name, count in other.counters.items():
             self.counters[name] = self.counters.get(name, 0) + count
         self.failed += other.failed
+        self.undecided_seeds += other.undecided_seeds
 
 
 def run_chunk(chunk: Chunk) -> Totals:
@@ -127,7 +130,7 @@ class FinishedSeeds:
             return
         self._chunks[row["first"]] = row["count"]
         failed = [(int(seed), str(name), str(why)) for seed, name, why in row["failed"]]
-        kept = {key: row[key] for key in asdict(Totals()) if key != "failed"}
+        kept = {key: row[key] for key in asdict(Totals()) if key != "failed" and key in row}
         self.totals.add(Totals(**kept, failed=failed))
 
     def add(self, chunk: Chunk, totals: Totals) -> None:

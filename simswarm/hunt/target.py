@@ -57,6 +57,10 @@ class Counterexample:
     """The limit that cut shrinking short, if any."""
     original_message: str | None = None
     """The failure's message before shrinking, if it differs in more than numbers and node names."""
+    is_fault_free: bool = False
+    """True if shrinking has left no fault."""
+    has_original_setup: bool = False
+    """True if only events and expectations were reduced, for lack of a passing control run."""
     finding: Finding | None = None
     """The plan, in a managers-only hunt."""
     found: Plan | None = None

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
+from textwrap import wrap
 from typing import TYPE_CHECKING
 
 from simswarm.files.userfiles import (
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
 DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
+MAX_NOTES = 20
 
 
 @dataclass(frozen=True, repr=False)
@@ -79,6 +81,20 @@ def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Fig
     axes = figure.axes[0]
     axes.set_title(title, loc="left", fontsize=11)
     return figure, axes
+
+
+def add_legend_notes(figure: Figure, notes: Sequence[str]) -> None:
+    """Add notes to the title of the legend below a figure, and make the figure taller to fit."""
+    if not notes:
+        return
+    listed = list(notes[:MAX_NOTES])
+    if len(notes) > len(listed):
+        listed.append(f"and {len(notes) - len(listed)} more")
+    lines = [line for note in listed for line in wrap(note, 100, max_lines=4)]
+    legend = figure.legends[0]
+    legend.set_title("\n".join([*legend.get_title().get_text().splitlines(), *lines]))
+    legend.get_title().set_parse_math(False)
+    figure.set_figheight(figure.get_figheight() + 0.16 * len(lines))
 
 
 def get_line_style(number: int) -> tuple[str, str]:

@@ -28,6 +28,8 @@ would be misleading.
 """
 MIN_BLOCKED_TIME: Duration = 5 * SECOND
 """The time for which a task must be blocked before the story reports the reason."""
+MAX_REPORT_DELAY: Duration = SECOND
+"""The longest delay between a container's exit and its report that the story doesn't mention."""
 MAX_REPEATS = 5
 """The maximum number of similar story lines per service. Further lines are suppressed."""
 UNDO_LOG_SIZE = 10_000
@@ -472,6 +474,9 @@ class ServiceNarrator:
             sentence = (
                 f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {reason}"
             )
+        stopped_at, _ = self._stopped.get(str(record.get("task")), (record.t, ""))
+        if record.t - stopped_at > MAX_REPORT_DELAY:
+            sentence += f" (reported only now; it stopped at {stopped_at / SECOND:.1f}s)"
         tail = "; further failures are not shown" if service.failures == MAX_REPEATS else ""
         self._add_line(record.t, f"{sentence}{tail}")
 

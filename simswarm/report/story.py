@@ -95,7 +95,10 @@ class Story:
         self._patches = PatchNarrator()
         self._is_silent = False
         """True while processing a record that the patch sentences already cover."""
-        self._leader = ""
+        self._leaders: dict[str, None] = {}
+        """The current leaders: at most one in each Raft group."""
+        self._raft_groups: dict[str, Instant | None] = {}
+        """Manager → the time of the `--force-new-cluster` that created its group, if any."""
         self._no_leader_line: Line | None = None
         self._event = ""
         self._event_at: Instant = -1
@@ -308,13 +311,13 @@ class Story:
 
     def _on_swarm_up(self, record: TraceRecord) -> None:
         self._up = True
-        self._leader = str(record.get("leader", ""))
+        leader = str(record.get("leader", ""))
         self._services.reset_baseline()
-        if not self._leader:
+        if not leader:
             self._add_line(record.t, "the machines are up; there is no swarm yet")
             return
-        self._managers[self._leader] = None
-        self._add_line(record.t, f"swarm is up, leader {self._leader}, term {record.get('term')}")
+        self._managers[leader] = self._leaders[leader] = None
+        self._add_line(record.t, f"swarm is up, leader {leader}, term {record.get('term')}")
 
     def _on_converged(self, record: TraceRecord) -> None:
         """Replace the lines of the initial deployment by a summary. Keep invariant violations."""
@@ -393,22 +396,28 @@ class Story:
                 gap = record.t - self._no_leader_line.t
                 self._no_leader_line.text = self._describe_no_leader(f" for {format_span(gap)}")
                 self._no_leader_line = None
-            again = " again" if node == self._leader else ""
+            again = " again" if node in self._leaders else ""
             self._add_line(record.t, f"{node} is leader{again}, term {record.get('term')}")
-            self._leader = node
-        elif node == self._leader:
+            self._record_election(node)
+        elif node in self._leaders:
             if node not in self._down:
                 self._add_line(record.t, describe_step_down(record))
-            self._record_leader_loss(record.t)
-        elif record.get("cause") and self._leader:  # a successor was elected in the meantime
+            self._record_leader_loss(node, record.t)
+        elif record.get("cause") and self._leaders:  # a successor was elected in the meantime
             self._add_line(record.t, describe_step_down(record))
         elif role == "follower" and node in self._down:
             del self._down[node]
             self._add_line(record.t, f"{node} is back, now follower")
 
-    def _record_leader_loss(self, t: Instant) -> None:
-        self._leader = ""
-        if self._no_leader_line is None:
+    def _record_election(self, winner: str) -> None:
+        """Replace the leader of the winner's group, which may not know that it was deposed."""
+        group = self._raft_groups.get(winner)
+        others = [node for node in self._leaders if self._raft_groups.get(node) != group]
+        self._leaders = dict.fromkeys([*others, winner])
+
+    def _record_leader_loss(self, node: str, t: Instant) -> None:
+        del self._leaders[node]
+        if not self._leaders and self._no_leader_line is None:
             text = self._describe_no_leader("")
             self._no_leader_line = Line(t, text, alarm=True, without_outcome=text)
             self.lines.append(self._no_leader_line)
@@ -424,16 +433,16 @@ class Story:
             self._add_line_with_repeat_limit(record.t, f"stop {node}", describe_crash(record))
         else:
             self._add_line(record.t, describe_crash(record))
-        if node == self._leader:
-            self._record_leader_loss(record.t)
+        if node in self._leaders:
+            self._record_leader_loss(node, record.t)
 
     def _on_daemon_stopping(self, record: TraceRecord) -> None:
         if record.get("containers"):
             self._add_line(
                 record.t, f"{record.node}'s dockerd is shutting down and stops its containers"
             )
-            if record.node == self._leader:
-                self._record_leader_loss(record.t)
+            if record.node in self._leaders:
+                self._record_leader_loss(record.node, record.t)
 
     def _on_restart(self, record: TraceRecord) -> None:
         # a manager counts as back when it reports its role
@@ -481,6 +490,7 @@ class Story:
         subject, joins = str(record.get("subject")), record.get("action") != "remove"
         if joins:
             self._members[subject] = None
+            self._raft_groups[subject] = self._raft_groups.get(record.node)
         else:
             self._members.pop(subject, None)
         if self._up:
@@ -494,6 +504,7 @@ class Story:
 
     def _on_forced_new_cluster(self, record: TraceRecord) -> None:
         """Report that a manager forced a new cluster, and how many committed changes are lost."""
+        self._raft_groups[record.node] = record.t
         last_index = int(record.get("index") or 0)
         lost_count = sum(index > last_index for index in self._indexes)
         lost = ""

@@ -63,9 +63,9 @@ def plot_running_tasks(records: Iterable[Record], end: float) -> Drawing:
     """Plot the running containers of each service in a panel of its own, stacked by image."""
     services = _count_running_by_service(records)
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
-    title = "Running tasks"
+    title = "Running containers, healthy or not"
     if len(busiest) < len(services):
-        title += f" of the {len(busiest)} services with most changes, out of {len(services)}"
+        title += f"\n(the {len(busiest)} services with most changes, out of {len(services)})"
     panels = max(len(busiest), 1)
     figure, _ = new_figure(title, height=1.8 + 1.1 * panels, panels=panels)
     for axes, service in zip(figure.axes, sorted(busiest), strict=False):

@@ -706,6 +706,8 @@ class ScenarioRunner:
             inferred, reached = self.simulation.inferred, self.get_usage().reached
             if hidden := describe_hidden_inference(self.scenario, inferred, reached):
                 warnings.append(hidden)
+        first_fault_at = self.simulation.actions.first_fault_at
+        warnings += self.simulation.expectations.describe_early_passes(first_fault_at)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += format_leak_notes(self.world)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)

@@ -8,8 +8,10 @@ simulation must not depend on the state of a `Daemon`.
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Callable, Sequence
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
 from simswarm.worlds.sim.machine.shell import (
     Output,
@@ -22,14 +24,24 @@ from simswarm.worlds.sim.machine.shell import (
 DNS_SERVER = "127.0.0.11"
 """The address of Docker's embedded DNS server in every container."""
 _ROOT = ("", "0", "root", "0:0", "root:root")
+_IPV4_ADDRESS = re.compile(r"\d+(\.\d+){3}")
+
+
+class Resolver(Protocol):
+    """A container's DNS server. It raises `UnknownCommand` if an answer isn't simulated."""
+
+    def resolve(self, name: str) -> list[str]:
+        """Return the IP addresses of a host name."""
+
+    def reverse(self, address: str) -> list[str]:
+        """Return the host names of an IP address."""
 
 
 @dataclass(eq=False, kw_only=True)
 class ExecShell(Shell):
     """The shell of `docker exec` and `docker run`."""
 
-    resolve: Callable[[str], Sequence[str]]
-    """Return the IP addresses of a host name."""
+    resolver: Resolver
     addresses: Sequence[str]
     """The container's own IP addresses."""
     user: str
@@ -65,21 +77,37 @@ class ExecShell(Shell):
             case ["hostname", "-i" | "-I"]:
                 yield lines_to_output([" ".join(self.addresses)])
             case ["getent", "hosts", name]:
-                addresses = self.resolve(name)
-                yield lines_to_output([f"{address:15} {name}" for address in addresses])
-                return 0 if addresses else 2
+                hosts = self._read_hosts_file(name) or self._query_dns(name)
+                yield lines_to_output([f"{address:15} {host}" for address, host in hosts])
+                return 0 if hosts else 2
             case ["nslookup", name, *server] if server in ([], [DNS_SERVER]) and name[:1] != "-":
                 return (yield from self._run_nslookup(name))
             case _:
                 return (yield from super().run_program(words))
         return 0
 
-    def _run_nslookup(self, name: str) -> Process:
-        addresses = self.resolve(name)
+    def _read_hosts_file(self, query: str) -> list[tuple[str, str]]:
+        """Return the pairs (address, name) that /etc/hosts has for a name or an address."""
+        lines = self.files["/etc/hosts"].data.decode(errors="replace").splitlines()
+        rows = (line.split() for line in lines)
+        return [(row[0], row[1]) for row in rows if len(row) > 1 and query in row]
+
+    def _query_dns(self, query: str) -> list[tuple[str, str]]:
+        """Return the pairs (address, name) that the DNS server has for a name or an address."""
+        if _IPV4_ADDRESS.fullmatch(query):
+            return [(query, name) for name in self.resolver.reverse(query)]
+        return [(address, query) for address in self.resolver.resolve(query)]
+
+    def _run_nslookup(self, query: str) -> Process:
+        entries = self._query_dns(query)
         # The server's `Address:` line is left out, so that scripts can count the answers.
         yield lines_to_output([f"Server:\t\t{DNS_SERVER}", ""])
-        for address in addresses:
-            yield lines_to_output([f"Name:\t{name}", f"Address: {address}"])
-        if not addresses:
-            yield Output(f"** server can't find {name}: NXDOMAIN\n".encode(), is_error=True)
-        return 0 if addresses else 1
+        for address, name in entries:
+            if address == query:
+                reverse_name = ".".join(reversed(address.split("."))) + ".in-addr.arpa"
+                yield lines_to_output([f"{reverse_name}\tname = {name}."])
+            else:
+                yield lines_to_output([f"Name:\t{name}", f"Address: {address}"])
+        if not entries:
+            yield Output(f"** server can't find {query}: NXDOMAIN\n".encode(), is_error=True)
+        return 0 if entries else 1

@@ -390,6 +390,11 @@ def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
 
 
 @pytest.mark.slow
+def test_doctor_names_a_stale_docker_host(cli, monkeypatch):
+    monkeypatch.setenv("DOCKER_HOST", "unix:///gone.sock")
+    assert "not found at /gone.sock (DOCKER_HOST)" in cli("doctor")[1]
+
+
 def test_version_schema_and_doctor_describe_the_installation(cli):
     assert cli("--version")[1].startswith("simswarm 0.")
     assert "model version" in cli("--version")[1]

@@ -67,6 +67,14 @@ def test_a_replay_exposes_a_forgery(original, capsys, monkeypatch, part, change,
     assert words in capsys.readouterr().out
 
 
+def test_the_replay_of_a_real_run_cannot_be_verified(original, capsys):
+    real = edit_bundle(
+        original, "result.json", lambda data: json.dumps(json.loads(data) | {"live": {}}).encode()
+    )
+    assert run(["replay", real, "--verify"]) == 2
+    assert "--verify can't check it" in capsys.readouterr().err
+
+
 def test_reformatting_does_not_count_as_an_edit(original, capsys):
     edited = edit_bundle(
         original, "result.json", lambda data: json.dumps(json.loads(data), sort_keys=True).encode()

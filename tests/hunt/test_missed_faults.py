@@ -40,7 +40,8 @@ def scenario(*events: str, settings: str = "") -> str:
         ("{at: 0s, link: {from: all, to: all, duplicate: 50%}}", "streams never duplicate"),
         ("{at: 0s, link: {from: all, to: all, drop: SnapshotChunk}}", "no SnapshotChunk"),
         ("{at: 0s, replay: {message: RequestVote, delay: 5s}}", "no message was delivered again"),
-        ("{at: 500ms, raft: {do: promote, target: m2}}", "no leader accepted"),
+        ("{at: 500ms, raft: {do: promote, target: m2}}", "needs a target that is a learner"),
+        ("{at: 500ms, raft: {do: add, target: m2}}", "(voters: m1, m2, m3; learners: none)"),
     ],
 )
 def test_a_fault_that_never_happens_leaves_the_run_undecided(event, reason):
@@ -135,3 +136,20 @@ def test_a_run_whose_request_is_carried_out_passes(events):
 def test_a_request_without_a_target_is_refused_with_a_hint():
     with pytest.raises(ScenarioErrors, match="target: leader"):
         simswarm.run(scenario(request("rotate_key")))
+
+
+def test_a_shrunken_group_is_not_said_to_have_lost_disks():
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "cluster: {managers: 2, workers: 0, raft: {tick: 20ms, election_tick: 10}}\n"
+        "events: [{at: 600ms, raft: {do: remove, target: m1}}]\n"
+        "x-hunt: {fault_phase: 1s, clients: 1}\n"
+    )
+    assert "after the membership changes" in run.why_undecided
+
+
+def test_a_possible_change_without_a_leader_is_reported_as_not_accepted():
+    outage = "{at: 0s, crash: [m1, m2], for: 1s}"
+    run = simswarm.run(scenario(outage, "{at: 500ms, raft: {do: remove, target: m3}}"))
+    (premise,) = run.unmet_premises
+    assert "no leader accepted" in premise.message

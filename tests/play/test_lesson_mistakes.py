@@ -27,6 +27,7 @@ from tests.play.student import take_lesson
         ("placement", 1, "--replicas 4", "--replicas 5"),
         ("placement", 4, "--placement-pref spread=node.labels.zone", ""),
         ("networks", 1, "--replicas 2 --constraint node.role==worker", "--replicas 3"),
+        ("networks", 5, ":8080", ":8800"),
         ("trust", 1, "-q worker", "-q manager"),
         ("trust", 4, "-q worker", "-q manager"),
         ("secrets", 3, "--secret source=password-1,target=password", ""),

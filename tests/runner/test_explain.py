@@ -49,7 +49,7 @@ def test_a_placement_is_explained_while_a_deposed_leader_is_paused(tmp_path: Pat
     )
     found = explain_task(load_scenario(file, runnable=True), "web.2", 45 * 10**9)
     assert found.decision is not None
-    assert [one.node for one in found.decision.candidates if one.chosen] == [found.node]
+    assert [each.node for each in found.decision.candidates if each.chosen] == [found.node]
 
 
 def test_waiting_task_is_explained_filter_by_filter(

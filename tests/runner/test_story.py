@@ -53,6 +53,25 @@ def test_the_leaderless_time_is_reported_where_the_leader_was_lost():
     ]
 
 
+def test_the_leader_of_a_forced_cluster_outlasts_the_leader_of_the_old_one():
+    lines = told(
+        ("m1", "raft.alone", {"index": 5}),
+        ("m1", "raft.role", {"role": "leader", "term": 2}),
+        ("m2", "raft.role", {"role": "leader", "term": 3}),
+        ("m1", "raft.member", {"subject": "m2", "action": "add"}),
+        ("m2", "raft.role", {"role": "follower", "term": 0}),
+    )
+    assert lines[-1] == "m2 steps down"
+
+
+def test_a_deposed_leader_does_not_hide_the_loss_of_its_successor():
+    lines = told(
+        ("m2", "raft.role", {"role": "leader", "term": 2}),
+        ("m2", "process.crash", {"lose": "nothing"}),
+    )
+    assert lines[-1].startswith("no leader from here on")
+
+
 def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
     lines = told(("m1", "process.crash", {"lose": "nothing"}))
     assert lines == ["m1 is killed", "no leader from here on: nothing can be scheduled"]

@@ -24,6 +24,7 @@ from simswarm.runner.results.assumptions import (
     find_unused_settings,
     format_image_key,
 )
+from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.durations import (
     Distribution,
@@ -43,6 +44,8 @@ FACTORS = (0.1, 0.3, 3.0, 10.0)
 VALUES_FOR_ZERO: tuple[Duration, ...] = (100 * MILLISECOND, SECOND, 10 * SECOND)
 """The values that are tried for an input that is 0."""
 VALUES_FOR_LISTEN: tuple[Duration, ...] = (0, 500 * MILLISECOND, 5 * SECOND, 10 * SECOND)
+VALUES_FOR_STOP: tuple[Duration, ...] = (10 * MILLISECOND, SECOND, 10 * SECOND)
+"""The values that are tried for the default `stop`. They reach the default grace period."""
 LAN_LATENCY: Duration = 250 * MICROSECOND
 ALTERNATIVES = {
     "sigterm": ("finish", "drop", "ignore"),
@@ -180,16 +183,19 @@ def _list_inputs_of_image(name: str, scenario: Scenario) -> Iterator[tuple[str, 
         "start": image.start,
         "listen": image.listen,
         "healthy": image.healthy,
-        "stop": image.stop,
+        "stop": build_simulated_image(image).stop,
         "job": image.job,
         "exit.after": image.exit and image.exit.after,
     }
-    default_fields = [*image.defaulted_timings, *(["stop"] if image.stop == Fixed(0) else [])]
     assumed = [assumption.key for assumption in scenario.assumed]
     for field, value in times.items():
         if isinstance(value, Fixed | Uniform | Quantiles):
             key = format_image_key(name, field)
-            yield field, DurationInput(key, value, field in default_fields or key in assumed)
+            if field == "stop" and image.stop == Fixed(0):  # 0 selects the default.
+                yield field, DurationInput(key, value, True, VALUES_FOR_STOP)
+            else:
+                is_assumed = field in image.defaulted_timings or key in assumed
+                yield field, DurationInput(key, value, is_assumed)
     if image.listen is None:
         yield (
             "listen",

@@ -8,12 +8,15 @@ The notes also explain missing numbers: a task that fits on no node prevents con
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from simswarm.files.problems import did_you_mean
-from simswarm.runner.journal import Row
+from simswarm.files.userfiles import open_file
+from simswarm.runner.journal import Journal, Row
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.variables import find_used_variables
 from simswarm.scenario.model import Scenario
@@ -78,6 +81,26 @@ def find_begin_failure(result: Mapping[str, Any]) -> str | None:
         if expectation["kind"] == "begin" and expectation["verdict"] != "pass":
             return f"`begin: converged` failed: {expectation['message']}"
     return None
+
+
+def read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:
+    """Return the notes in a sweep's journal, by cell and seed as they are written in `runs.csv`.
+
+    Raises:
+        OSError: The journal can't be opened.
+        ValueError: The journal is damaged.
+    """
+    notes_by_run = {}
+    with open_file(Journal(folder).path) as file:
+        for line in file:
+            if not line.endswith(b"\n"):  # The sweep was interrupted while it wrote this line.
+                break
+            match json.loads(line):
+                case {"cell": cell, "seed": seed, "notes": list(notes)}:
+                    notes_by_run[str(cell), str(seed)] = [str(note) for note in notes]
+                case {"notes": _}:
+                    raise ValueError("a line has invalid notes")
+    return notes_by_run
 
 
 def summarize_notes(rows: Iterable[Row]) -> list[str]:

@@ -23,7 +23,7 @@ from simswarm.analysis.sweep.axes import Axis, build_axis
 from simswarm.analysis.sweep.notes import summarize_notes
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
-from simswarm.report.figure import Drawing
+from simswarm.report.figure import Drawing, add_legend_notes
 from simswarm.report.sample import (
     Limit,
     Sample,
@@ -224,6 +224,24 @@ class Table:
             label: sample(rows, measure) for label, rows in _group_rows(self._rows, paths).items()
         }
 
+    def list_notes(self, paths: Sequence[str]) -> list[str]:
+        """Return the notes of a figure: the settings that it pools, and the notes of each cell.
+
+        Args:
+            paths: The grid paths that the figure distinguishes.
+
+        :meta private:
+        """
+        pooled = []
+        for path in self.grid:
+            values = dict.fromkeys(str(row[path]) for row in self._rows)
+            if path not in paths and len(values) > 1:
+                pooled.append(f"{path} ({', '.join(values)})")
+        notes = [f"each curve is pooled over {' and '.join(pooled)}"] if pooled else []
+        for label, rows in _group_rows(self._rows, self.grid).items():
+            notes += [f"{label}: {note}" if self.grid else note for note in summarize_notes(rows)]
+        return notes
+
     # ── figures and text ─────────────────────────────────────────────────────────────────────
 
     def plot(
@@ -258,9 +276,9 @@ class Table:
         if failed := int(np.sum(self["verdict"] == "bug")):
             title += f" (without {plural(failed, 'run')} in which simswarm failed)"
         if kind == "ecdf" or (kind is None and by is None):
-            return self._attach_input_files(
-                ecdf(title, axis.title, self.samples(measure, [by] if by else self.grid), limits)
-            )
+            paths = [by] if by else self.grid
+            drawing = ecdf(title, axis.title, self.samples(measure, paths), limits)
+            return self._finish_drawing(drawing, paths)
         if kind not in (None, "band"):
             raise ValueError(_format_unknown_name("kind", kind, ("band", "ecdf")))
         if by is None:
@@ -270,9 +288,11 @@ class Table:
             label: _group_samples_by_value(rows, by, measure)
             for label, rows in _group_rows(self._rows, others).items()
         }
-        return self._attach_input_files(plot_percentile_band(title, by, axis.title, curves, limits))
+        drawing = plot_percentile_band(title, by, axis.title, curves, limits)
+        return self._finish_drawing(drawing, self.grid)
 
-    def _attach_input_files(self, drawing: Drawing) -> Drawing:
+    def _finish_drawing(self, drawing: Drawing, paths: Sequence[str]) -> Drawing:
+        add_legend_notes(drawing.figure, self.list_notes(paths))
         files = () if self._scenario is None else self._scenario.origin.input_files
         return replace(drawing, input_files=files)
 

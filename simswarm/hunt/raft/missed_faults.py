@@ -37,10 +37,20 @@ from simswarm.hunt.raft.plan import (
 from simswarm.swarm.base.effects import Effect, Send
 from simswarm.swarm.base.time import MILLISECOND, format_duration
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.raft.messages import Membership
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.network.kinds import get_message_tags
 
 _LASTING_FAULTS = (Pause, Partition, Isolate, Link, BadDisk, BadClock, Slow, Late, Replay)
+_CHANGE_REQUIREMENTS = {
+    "add": "a target that has never been a member",
+    "learn": "a target that has never been a member",
+    "promote": "a target that is a learner",
+    "demote": "a target that is a voter, but not the last one",
+    "remove": "a target that is a member, but not the last voter",
+    "replace": "a target that is a voter, and a replacement that is neither a voter nor removed",
+    "leave": "a joint configuration",
+}
 
 
 class MissedFault(NamedTuple):
@@ -65,6 +75,8 @@ class FaultTracker:
         self._plan = plan
         self._effective: set[Fault] = set()
         self._without_leader: set[Fault] = set()
+        self._impossible: dict[Change, Membership] = {}
+        self._requested: set[Change] = set()
         self.unused_filters: dict[Link, _MessageFilter] = {}
         """The active link faults with `drop` that haven't matched a message yet."""
 
@@ -75,6 +87,15 @@ class FaultTracker:
     def record_missing_leader(self, fault: Fault) -> None:
         """Record that a fault needed a leader when there was none."""
         self._without_leader.add(fault)
+
+    def record_change_attempt(
+        self, change: Change, membership: Membership, *, is_possible: bool
+    ) -> None:
+        """Record whether a membership change was possible in the leader's configuration."""
+        if is_possible:
+            self._requested.add(change)
+        else:
+            self._impossible[change] = membership
 
     def watch_filter(self, fault: Link, sources: Sequence[str], targets: Sequence[str]) -> None:
         """Count a link fault with `drop` as effective once it matches a message."""
@@ -107,6 +128,8 @@ class FaultTracker:
             return f"there was no leader at {format_duration(fault.at * MILLISECOND)}"
         if reason := _explain_harmless_fault(fault, self._plan):
             return reason
+        if isinstance(fault, Change) and fault in self._impossible and fault not in self._requested:
+            return _explain_impossible_change(fault, self._impossible[fault])
         return None if fault in self._effective else _explain_missing_effect(fault)
 
 
@@ -146,6 +169,15 @@ def _explain_harmless_fault(fault: Fault, plan: Plan) -> str | None:
         ):
             return "the fault changes nothing about the machine"
     return None
+
+
+def _explain_impossible_change(change: Change, membership: Membership) -> str:
+    voters = ", ".join(f"m{id}" for id in membership.voters)
+    learners = ", ".join(f"m{id}" for id in membership.learners) or "none"
+    return (
+        f"'{change.change}' needs {_CHANGE_REQUIREMENTS[change.change]} "
+        f"(voters: {voters}; learners: {learners})"
+    )
 
 
 def _explain_missing_effect(fault: Fault) -> str:

@@ -143,7 +143,9 @@ class Operator:
         leader = self._inspector.find_leader(world)
         node = world.host(leader).node if leader else None
         if isinstance(node, HuntNode):
-            change = self._build_conf_change(request, node.raw.raft.membership)
+            membership = node.raw.raft.membership
+            change = self._build_conf_change(request, membership)
+            self._tracker.record_change_attempt(request, membership, is_possible=change is not None)
             if change is not None:
                 self._boot_new_member(request)
                 self._send_membership_change(

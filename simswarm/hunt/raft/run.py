@@ -4,9 +4,9 @@
     recovery   a majority (the core) is healed and must recover in time; the rest stays impaired
     end        all registers are read, and the history is checked for linearizability
 
-Verdicts: `passed`; `violated`; `not recoverable` (no violation, but too few disks are left for a
-recovery); `unknown` (the check of the history reached its limit); `unchecked` (a required fault had
-no effect, or one of the reasons in `lab/run.py`).
+Verdicts: `passed`; `violated`; `not recoverable` (no violation, but the remaining members may be
+no quorum); `unknown` (the check of the history reached its limit); `unchecked` (a required fault
+had no effect, or one of the reasons in `lab/run.py`).
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included.
@@ -81,7 +81,7 @@ class Outcome:
     invariant: str = ""
     """The name of the violated invariant; empty if there was no violation."""
     message: str = ""
-    """A description of the violation, or the reason why a lab run is unchecked; may be empty."""
+    """A description of the violation, or the reason why a check was skipped; may be empty."""
     at: int = 0
     """The simulated time of the violation or of the end of the run, in nanoseconds."""
     digest: str = ""
@@ -278,6 +278,8 @@ class _BuiltinRaftTrial(Trial):
         outcome = super().run_plan(keep_trace=keep_trace)
         checked = self.oracles.checked if isinstance(self.oracles, Oracles) else {}
         _, config = self.oracles.reference.configs[-1]
+        if outcome.verdict == NOT_RECOVERABLE:
+            outcome = replace(outcome, message=self._explain_missing_quorum())
         return replace(
             outcome,
             checked=checked | self.clients.checks.counts | self._recovery_checks.counts,
@@ -358,6 +360,15 @@ class _BuiltinRaftTrial(Trial):
         current_ids = {id for config in configs[1:] for id in members.member_ids(config)}
         ids = [id for name in core if (id := raft_id(name)) in current_ids]
         return all(is_quorum(config, ids) for config in configs)
+
+    def _explain_missing_quorum(self) -> str:
+        """Return the reason why `can_recover` is False even if all remaining members are healed."""
+        if self.nemesis.lost:
+            return f"too few disks remain for a quorum (lost: {', '.join(self.nemesis.lost)})"
+        return (
+            "recovery isn't checked, because after the membership changes the remaining members "
+            "are no quorum of the previous or a proposed configuration, which a member might use"
+        )
 
     def _list_possible_configs(self) -> Iterator[Membership]:
         """Return the configurations that members may be using.

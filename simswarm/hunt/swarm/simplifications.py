@@ -114,11 +114,12 @@ def build_scenario_shrinker(
     outcome: RunOutcome,
     *,
     budget: int = BUDGET,
+    control: FaultFreeControl | None = None,
     on_best: Callable[[Scenario, RunOutcome, int], None] | None = None,
 ) -> ScenarioShrinker:
     """Return a shrinker for a failing scenario; `outcome` is the result of its run."""
     assert outcome.failure is not None, "only a failing run can be shrunk"
-    control = FaultFreeControl(scenario, outcome.failure)
+    control = control or FaultFreeControl(scenario, outcome.failure)
     passes = _ShrinkingPasses(outcome.failure, control)
     with_quorum = keeps_quorum(scenario)
 

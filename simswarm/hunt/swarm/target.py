@@ -23,6 +23,8 @@ from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.hunt.swarm.moments import draw_targeted_faults
 from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
 from simswarm.hunt.swarm.simplifications import (
+    FAULTS,
+    FaultFreeControl,
     build_scenario_shrinker,
     check_which_events_are_required,
     is_generated_event,
@@ -216,7 +218,8 @@ def shrink_scenario(
             on_text(format_scenario(_mark_failed_events(best, result)), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
-    shrinker = build_scenario_shrinker(scenario, outcome, on_best=on_best)
+    control = FaultFreeControl(scenario, outcome.failure)
+    shrinker = build_scenario_shrinker(scenario, outcome, control=control, on_best=on_best)
     shrinker.deadline = time.monotonic() + seconds
     small = shrinker.shrink()
     limit = shrinker.reached_limit
@@ -227,12 +230,15 @@ def shrink_scenario(
     )
     original = outcome.failure.message
     is_reworded = _mask_details(original) != _mask_details(failure.message)
+    has_faults = small.nemesis is not None or any(event.verb in FAULTS for event in small.events)
     return dataclasses.replace(
         counterexample,
         necessary=necessary,
         runs=shrinker.runs,
         reached_limit=limit,
         original_message=original if is_reworded else None,
+        is_fault_free=not has_faults,
+        has_original_setup=not control.is_usable,
     )
 
 

@@ -8,7 +8,7 @@ from simswarm.live.compare.evaluation import MIN_SEEDS
 from simswarm.live.compare.tolerances import EXACT
 from simswarm.live.validate.prediction import Cell, Measure, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS
-from simswarm.live.validate.validation import Validation
+from simswarm.live.validate.validation import MORE_SEEDS, Validation
 from simswarm.report.sample import format_bound
 from simswarm.swarm.base.words import plural
 
@@ -124,6 +124,11 @@ def _format_run_conditions(validation: Validation) -> Iterator[str]:
     yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"
     if len(validation.samples) < MIN_SEEDS:
         yield f"timers     weren't compared, nor were other facts: that needs {MIN_SEEDS} seeds"
+    if validation.predicted is False and len(validation.samples) < MORE_SEEDS[-1]:
+        yield (
+            f"seeds      {len(validation.samples)} seeds can miss a rare outcome: without --seeds, "
+            f"{MORE_SEEDS[-1]} are simulated before a miss is reported"
+        )
     if validation.stub_images:
         yield (
             f"stubs      {', '.join(validation.stub_images)}: emulated as the scenario describes, "

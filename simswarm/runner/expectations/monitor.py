@@ -20,7 +20,12 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, Verdict
+from simswarm.runner.expectations.checker import (
+    EventuallyChecker,
+    ExpectationChecker,
+    ExpectationResult,
+    Verdict,
+)
 from simswarm.runner.expectations.missed_requests import find_unmeasured_reason
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
@@ -102,6 +107,22 @@ class ExpectationMonitor:
             checker.overrule("undecided", reason)
             self._report_verdict(checker)
         return [checker.outcome() for checker in self.checkers]
+
+    def describe_early_passes(self, first_fault_at: Instant | None) -> list[str]:
+        """Return a note for each expectation without `after` that passed before the first fault."""
+        if first_fault_at is None:
+            return []
+        results = [
+            checker.outcome()
+            for checker in self.checkers
+            if isinstance(checker, EventuallyChecker) and checker.check.after is None
+        ]
+        return [
+            f"line {result.line}: '{result.name}' passed before the first fault; to check the "
+            "recovery, give the fault an `id`, and add `after: ID` to the expectation"
+            for result in results
+            if result.verdict == "pass" and result.at is not None and result.at < first_fault_at
+        ]
 
     def _decide_verdict(self, checker: ExpectationChecker, end: Instant) -> None:
         checker.finish(end)

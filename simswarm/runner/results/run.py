@@ -30,7 +30,7 @@ from simswarm.runner.results.recorded_digest import (
 )
 from simswarm.runner.results.result import MODEL_VERSION, Json
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
-from simswarm.scenario.grammar.targets import Named
+from simswarm.scenario.grammar.targets import Named, find_name_in_two_groups
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
@@ -363,4 +363,6 @@ def _with_resolved_targets(event: Event, resolved: Mapping[str, tuple[str, ...]]
             changes["groups"] = (*groups[:at], targets, *groups[at + 1 :])
         else:
             changes[fields.get(name, name)] = targets
+    if find_name_in_two_groups(changes.get("groups", ())):
+        return event  # A file can't name a node in two groups, and the seed repeats the draw.
     return event.model_copy(update={event.verb: action.model_copy(update=changes)})

@@ -200,6 +200,17 @@ def parse_partition_groups(value: object) -> tuple[tuple[Target, ...], ...]:
     return parse_each(parse_targets, value)
 
 
+def find_name_in_two_groups(groups: tuple[tuple[Target, ...], ...]) -> str | None:
+    """Return a name that occurs literally in more than one group, or None."""
+    earlier: set[str] = set()
+    for group in groups:
+        names = {target.name for target in group if isinstance(target, Named)}
+        if repeated := names & earlier:
+            return min(repeated)
+        earlier |= names
+    return None
+
+
 def serialize_partition_groups(value: tuple[tuple[Target, ...], ...]) -> list[list[str]]:
     """Format the groups of a partition as nested lists."""
     return [[serialize_target(selector) for selector in group] for group in value]

@@ -45,7 +45,13 @@ from simswarm.scenario.grammar.quantities import (
     Share,
     Text,
 )
-from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
+from simswarm.scenario.grammar.targets import (
+    Group,
+    Groups,
+    Target,
+    Targets,
+    find_name_in_two_groups,
+)
 from simswarm.scenario.model.cluster import Link
 from simswarm.scenario.model.environment import VariableField
 from simswarm.scenario.model.images import ImageChange
@@ -701,6 +707,13 @@ class Partition(ShorthandModel):
     direction: Literal["in", "out"] | None = None
     """Makes the partition one-way: drop only the isolated nodes' incoming or outgoing messages."""
     only: Many[LinkKind] | None = None
+
+    @model_validator(mode="after")
+    def _check_groups_are_disjoint(self) -> Self:
+        if name := find_name_in_two_groups(self.groups):
+            hint = "to cut only some connections, use a `link` event with `loss: 100%`"
+            raise invalid("E110", f"'{name}' can't be in two groups of a partition", hint)
+        return self
 
 
 class LinkFault(Link):

@@ -145,6 +145,8 @@ def test_assumptions_that_decide_a_verdict_are_named(tmp_path, monkeypatch, caps
     assert re.search(
         r"node.memory +8g \(assumed\) +'served' passes for 0 of 1 seed with 4096m\n", out
     )
+    assert re.search(r"passes for all seeds at [\d.]+ m?s, and fails at [\d.]+ m?s", out)
+    assert re.search(r"\.stop +100 ms \(assumed\) ", out)
     assert "skipped, because no request reached the service: applications.idle.takes\n" in out
 
 

@@ -15,6 +15,7 @@ from simswarm.live import session
 from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.hosts.image import ImageBuildFailed
 from simswarm.live.validate import calibration
+from simswarm.live.validate.formatting import format_validation_report
 from simswarm.live.validate.runs import (
     RealRun,
     read_real_run,
@@ -144,6 +145,8 @@ def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
     )
     assert found.reasons[1].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
     assert "simswarm's model of Swarm differs" in found.reasons[-1]
+    report = "\n".join(format_validation_report(found, everything=False))
+    assert "20 seeds can miss a rare outcome" in report
 
 
 @pytest.mark.slow

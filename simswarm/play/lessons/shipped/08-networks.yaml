@@ -52,7 +52,7 @@ steps:
     node: node1
     command: sim crash node3; curl node1:8080; curl node1:8080
     done_when:
-      ran: curl
+      ran: curl .*:8080\b
       status: any
       cluster: "!nodes.node3.up"
     explanation: >-

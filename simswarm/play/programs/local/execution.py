@@ -111,6 +111,8 @@ def read_variables(invocation: Invocation, parsed: ParsedArguments) -> tuple[str
 
 def build_unknown_program_error(command: str) -> CommandError:
     """Return the error for a program or shell syntax that containers don't simulate."""
+    if command.startswith("a lookup of "):
+        return build_not_simulated_error(command)
     if _FILE_COMMAND.fullmatch(command):
         return build_not_simulated_error(
             f"'{command}' in a container. The only files are secrets, configs, /etc/hostname, "

@@ -20,6 +20,7 @@ from dnslib import PTR, QTYPE, RCODE, RR, A, DNSError, DNSRecord
 
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
 from simswarm.swarm.model.objects import Task
+from simswarm.worlds.dns_names import list_lookups
 from simswarm.worlds.live.listeners import ConnectionLimit
 
 PORT = 53
@@ -69,11 +70,7 @@ def build_response(
 
 def _resolve_addresses(discovery: ServiceDiscovery, task: Task, name: str) -> list[str]:
     """Look a name up on the task's networks in turn, and then as `NAME.NETWORK`."""
-    places = [(network.network_id, name) for network in task.networks]
-    for network in task.networks:
-        suffix = f".{network.name.lower()}"
-        if name.endswith(suffix):
-            places.append((network.network_id, name.removesuffix(suffix)))
+    places = list_lookups(name, {network.name: network.network_id for network in task.networks})
     return next(filter(None, (discovery.resolve(*place) for place in places)), [])
 
 

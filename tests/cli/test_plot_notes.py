@@ -1,0 +1,52 @@
+"""A figure of a sweep, and the output of `plot`, say what could make the figure misleading."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from simswarm.cli.app import run
+
+pytestmark = pytest.mark.slow
+
+RUNS = """\
+cell,pull,managers,seed,verdict,converged,converged.waited,converged.partial
+0,2s,3,1,pass,44.0,,False
+1,missing,3,1,pass,14.0,,False
+2,missing,5,1,pass,15.0,,False
+"""
+ROLLED_BACK = "the update of gw was rolled back"
+
+
+@pytest.fixture
+def sweep(tmp_path: Path) -> Path:
+    (tmp_path / "runs.csv").write_text(RUNS)
+    # Seed 2 is left over from an earlier sweep in this directory, and the last line is torn.
+    rows = [{"cell": 1, "seed": seed, "notes": [ROLLED_BACK]} for seed in (1, 2)]
+    lines = ["{}", *(json.dumps(row) for row in rows), '{"cell": 2, "se']
+    (tmp_path / "journal.ndjson").write_text("\n".join(lines))
+    return tmp_path
+
+
+@pytest.mark.parametrize("options", [[], ["--by=pull"]], ids=["ecdf", "band"])
+def test_a_plot_repeats_the_notes_of_each_cell(sweep, capsys, options):
+    run(["plot", str(sweep), f"--out={sweep / 'figure'}", *options])
+    for text in (capsys.readouterr().err, (sweep / "figure.svg").read_text()):
+        assert f"pull=missing, managers=3: {ROLLED_BACK} in 1 run" in text
+        assert text.count(ROLLED_BACK) == 1
+        assert "pooled" not in text
+
+
+def test_curves_that_combine_cells_name_the_pooled_settings(sweep, capsys):
+    run(["plot", str(sweep), "--kind=ecdf", "--by=pull"])
+    for text in (capsys.readouterr().err, (sweep / "converged-ecdf.svg").read_text()):
+        assert "each curve is pooled over managers (3, 5)" in text
+
+
+def test_a_plot_says_that_notes_are_missing_if_the_journal_is_damaged(sweep, capsys):
+    (sweep / "journal.ndjson").write_text('{}\n{"cell": 1, "seed": 1, "notes": 7}\n')
+    run(["plot", str(sweep)])
+    assert "journal can't be read" in capsys.readouterr().err
+    assert (sweep / "converged-ecdf.svg").exists()
