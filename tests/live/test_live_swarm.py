@@ -404,7 +404,13 @@ def test_hosts_are_confined_and_a_lost_one_leaves_the_run_undecided(
         outside = host["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]
         ping = "ip netns exec boot busybox ping -c1 -W10"
         assert "1 packets received" in inside(engine, host["Id"], f"{ping} {lan_address(2)}")
-        assert "1 packets received" not in inside(engine, host["Id"], f"{ping} -W1 {outside}")
+        # A container on the host's own bridge can have the same address, and would respond. So
+        # count the echo requests (InEchos) that arrive outside; the second ping starts there.
+        count = "busybox awk '/^Icmp: [0-9]/ {print $10}' /proc/net/snmp"
+        inside(engine, host["Id"], f"{ping} -W1 {outside}")
+        assert inside(engine, host["Id"], count) == "0"
+        inside(engine, host["Id"], f"busybox ping -c1 {outside}")
+        assert inside(engine, host["Id"], count) == "1"
 
         engine.kill(f"simswarm-{label}-w1")
         assert supervisor.wait() == 3, supervisor.messages
