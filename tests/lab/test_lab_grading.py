@@ -26,6 +26,7 @@ from simswarm.cli.app import run
 from simswarm.lab import child, hangs, programs
 from simswarm.lab.grading import grader, software
 from simswarm.lab.grading.sandbox import HOST, Sandbox, Submission
+from simswarm.lab.grading.software import find_visible_paths
 from simswarm.lab.grading.stages import Stage, read_stages
 from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
@@ -443,7 +444,8 @@ launch(json.loads(sys.argv[1]))
 
 def test_a_grader_that_is_not_root_isolates_too(isolation):
     attempts = ["touch x", "cd /proc/1/root", "unshare -U true", "mount -o remount,rw /submission"]
-    script = "".join(f"{attempt} && echo escaped; " for attempt in attempts)
+    script = "PATH=/usr/bin:/bin; "
+    script += "".join(f"{attempt} && echo escaped; " for attempt in attempts)
     script += "grep CapEff /proc/self/status; for n in $(seq 12); do sleep 9 & done"
     with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as submission:
         for folder in (root, submission):
@@ -468,3 +470,10 @@ def test_a_grader_that_is_not_root_isolates_too(isolation):
         pytest.skip("this machine has no unprivileged user namespaces")
     assert done.stdout.split() == ["CapEff:", "0" * 16], done.stderr
     assert "fork" in done.stderr
+
+
+def test_every_link_to_the_interpreter_is_visible(tmp_path, monkeypatch):
+    link = tmp_path / "python3"
+    link.symlink_to(sys.executable)
+    monkeypatch.setattr(sys, "executable", str(link))
+    assert link in find_visible_paths()

@@ -41,6 +41,7 @@ def find_visible_paths() -> list[Path]:
     prefixes = (Path("/"), Path("/usr"), Path("/usr/local"), *_find_python_prefixes())
     wanted = {Path(prefix, part) for prefix in prefixes for part in _SOFTWARE} - {Path("/share")}
     wanted |= {Path("/etc/ld.so.cache"), Path("/etc/alternatives")}
+    wanted |= set(_follow_links(Path(sys.executable)))
     return sorted(path for path in wanted if path.exists() and wanted.isdisjoint(path.parents))
 
 
@@ -52,6 +53,15 @@ def find_hidden_paths(visible: Iterable[Path]) -> list[Path]:
         target = directory.resolve()
         hidden += [directory / path.relative_to(target) for path in _find_paths_to_hide(target)]
     return hidden
+
+
+def _follow_links(path: Path) -> list[Path]:
+    """Return the links that lead from `path` to a file; they may lie outside every prefix."""
+    links = []
+    while path.is_symlink():
+        links.append(path)
+        path = Path(os.path.normpath(path.parent / path.readlink()))
+    return links
 
 
 def _find_python_prefixes() -> list[Path]:
