@@ -8,7 +8,7 @@ checked, because a swarm may legitimately be unable to converge.
 from __future__ import annotations
 
 import pytest
-from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import HealthCheck, Phase, assume, given, settings
 from hypothesis import strategies as st
 
 import simswarm
@@ -111,6 +111,7 @@ def stack(update: dict) -> dict:
 
 
 def check(seed: int, cluster: dict, update: dict, events: list[dict]) -> None:
+    assume(cluster["managers"] > 1 or "--host m2" not in str(events))
     settings = {"cluster": cluster, "stack": stack(update), "events": events, "images": IMAGES}
     scenario = load_scenario("simswarm: 1\nname: drawn\n", settings, runnable=True)
     run = simswarm.run(scenario, seed=seed)
