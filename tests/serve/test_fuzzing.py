@@ -102,7 +102,7 @@ def mutate(rng, body):
             parent, key = rng.choice(found)
             similar = {int: NUMBERS, str: TEXTS}.get(type(parent[key]), VALUES)
             value = deepcopy(rng.choice(similar if rng.random() < 0.8 else VALUES))
-            if key == "target" and value == "m1":
+            if key in ("crash", "target") and value == "m1":
                 value = "w1"  # A crashed m1 would refuse the connection of the next request.
             is_count = key in ("Replicas", "MaxConcurrent", "a")
             parent[key] = 7 if is_count and value == 65536 else value  # valid, but takes minutes
