@@ -41,7 +41,7 @@ def find_visible_paths() -> list[Path]:
     prefixes = (Path("/"), Path("/usr"), Path("/usr/local"), *_find_python_prefixes())
     wanted = {Path(prefix, part) for prefix in prefixes for part in _SOFTWARE} - {Path("/share")}
     wanted |= {Path("/etc/ld.so.cache"), Path("/etc/alternatives")}
-    wanted |= set(_follow_links(Path(sys.executable)))
+    wanted |= set(_follow_links(_get_interpreter()))
     return sorted(path for path in wanted if path.exists() and wanted.isdisjoint(path.parents))
 
 
@@ -55,6 +55,10 @@ def find_hidden_paths(visible: Iterable[Path]) -> list[Path]:
     return hidden
 
 
+def _get_interpreter() -> Path:
+    return Path(sys.executable)
+
+
 def _follow_links(path: Path) -> list[Path]:
     """Return the links that lead from `path` to a file; they may lie outside every prefix."""
     links = []
@@ -65,7 +69,7 @@ def _follow_links(path: Path) -> list[Path]:
 
 
 def _find_python_prefixes() -> list[Path]:
-    return [Path(sys.prefix), Path(sys.base_prefix), Path(sys.executable).resolve().parents[1]]
+    return [Path(sys.prefix), Path(sys.base_prefix), _get_interpreter().resolve().parents[1]]
 
 
 @cache
