@@ -11,7 +11,7 @@ caught up. Faults that only slow things down don't count.
 Outages are derived from events. A manager that isn't known beforehand (`leader`, `random(2, m)`)
 counts by number; a condition (`when`) may fire at any time; a fault without an end lasts forever.
 
-With `follow_roles`, every node that an event may promote counts as a manager, and the limit is a
+With `keep_quorum`, every node that an event may promote counts as a manager, and the limit is a
 minority of the smallest group that demotions may leave.
 
 Invariants:
@@ -332,10 +332,8 @@ def blocks_messages(action: actions.LinkFault) -> bool:
 class Budget:
     """Tracks the manager outages of a scenario, and rejects faults that would exceed the limits."""
 
-    def __init__(
-        self, scenario: Scenario, *, keep_quorum: bool, follow_roles: bool = False
-    ) -> None:
-        self._finder = _OutageFinder(scenario, follow_roles=follow_roles and keep_quorum)
+    def __init__(self, scenario: Scenario, *, keep_quorum: bool) -> None:
+        self._finder = _OutageFinder(scenario, follow_roles=keep_quorum)
         self._keep_quorum = keep_quorum
         self._outages = [
             outage for event in scenario.events for outage in self._finder.outages(event)

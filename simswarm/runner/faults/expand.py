@@ -50,7 +50,7 @@ def expand(scenario: Scenario, seed: int) -> Scenario:
     nemesis = scenario.nemesis
     if nemesis is None or nemesis.drawn:
         return scenario
-    added = draw_faults(scenario, nemesis, Entropy(seed).fork("nemesis"), follow_roles=True)
+    added = draw_faults(scenario, nemesis, Entropy(seed).fork("nemesis"))
     return with_events(scenario, added, "nemesis").model_copy(
         update={"nemesis": nemesis.model_copy(update={"drawn": True})}
     )
@@ -68,12 +68,7 @@ def with_events(scenario: Scenario, events: Iterable[Event], name: str) -> Scena
 
 
 def draw_faults(
-    scenario: Scenario,
-    nemesis: Nemesis,
-    entropy: Entropy,
-    *,
-    leader: bool = False,
-    follow_roles: bool = False,
+    scenario: Scenario, nemesis: Nemesis, entropy: Entropy, *, leader: bool = False
 ) -> list[Event]:
     """Generate the random faults that a `nemesis` section specifies, in chronological order.
 
@@ -82,11 +77,9 @@ def draw_faults(
         nemesis: The time window, frequency and kinds of faults.
         entropy: The random source. Each decision uses its own fork.
         leader: Target `leader` instead of a named manager half of the time.
-        follow_roles: Keep the quorum of every membership that the scenario's promotions and
-            demotions can produce, rather than only that of the initial managers.
     """
     rng = RandomStream(entropy)
-    budget = Budget(scenario, keep_quorum=nemesis.keep_quorum, follow_roles=follow_roles)
+    budget = Budget(scenario, keep_quorum=nemesis.keep_quorum)
     max_faulty = budget.minority if nemesis.keep_quorum else scenario.cluster.managers
     scope = Scope(scenario, max_faulty, leader=leader)
     kinds = rng.fork("kinds").subset(tuple(dict.fromkeys(nemesis.pick)))
