@@ -33,6 +33,7 @@ def scenario(*events: str, settings: str = "") -> str:
         (EARLY, "there was no leader at 10ms"),
         ("{at: 10ms, crash: [m2, leader], for: 10ms}", "there was no leader at 10ms"),
         ("{at: 700ms, pause: m1, for: 10ms}", "already down"),
+        ("{at: 700ms, slow: {target: m1, service_time: 2ms}, for: 50ms}", "m1 was down throughout"),
         ("{at: 0s, crash: {target: all, on: snapshot}}", "'snapshot' didn't occur"),
         ("{at: 0s, crash: {target: m2, at_effect: 90000}}", "never reached effect 90000"),
         ("{at: 0s, partition: m2, for: 0s}", "lasts 0s"),
@@ -153,3 +154,22 @@ def test_a_possible_change_without_a_leader_is_reported_as_not_accepted():
     run = simswarm.run(scenario(outage, "{at: 500ms, raft: {do: remove, target: m3}}"))
     (premise,) = run.unmet_premises
     assert "no leader accepted" in premise.message
+
+
+@pytest.mark.parametrize(
+    ("first", "reason"),
+    [
+        (EFFECTIVE, "restarted m1 early, at 750ms"),
+        ("{at: 600ms, disk: {target: m1, slow: 5ms}, for: 300ms}", "replaced it on m1 at 700ms"),
+    ],
+)
+def test_a_fault_that_another_fault_cuts_short_leaves_the_run_undecided(first, reason):
+    run = simswarm.run(scenario(first, "{at: 700ms, disk: {target: m1, slow: 9ms}, for: 50ms}"))
+    assert run.verdict == "undecided"
+    assert reason in run.unmet_premises[0].message
+
+
+@pytest.mark.parametrize("core", [1, 4])
+def test_a_core_that_is_no_majority_of_the_members_is_refused(core):
+    with pytest.raises(ScenarioErrors, match="core"):
+        simswarm.run(scenario(EFFECTIVE, settings=f"core: {core}"))

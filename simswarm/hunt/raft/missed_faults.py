@@ -10,7 +10,7 @@ Invariants:
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from simswarm.hunt.raft.plan import (
     ANY,
@@ -20,6 +20,7 @@ from simswarm.hunt.raft.plan import (
     Campaign,
     Change,
     Corrupt,
+    Crash,
     CrashOnEvent,
     Fault,
     Isolate,
@@ -28,6 +29,7 @@ from simswarm.hunt.raft.plan import (
     Partition,
     Pause,
     Plan,
+    PowerLoss,
     Replay,
     Reset,
     Rotate,
@@ -35,11 +37,16 @@ from simswarm.hunt.raft.plan import (
     Transfer,
 )
 from simswarm.swarm.base.effects import Effect, Send
-from simswarm.swarm.base.time import MILLISECOND, format_duration
+from simswarm.swarm.base.time import MILLISECOND, Instant, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft.messages import Membership
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.network.kinds import get_message_tags
+
+Outage: TypeAlias = Crash | CrashOnEvent | PowerLoss | Corrupt
+"""A fault that keeps a member down for a while."""
+MachineFault: TypeAlias = BadDisk | BadClock | Slow | Late
+"""A fault that changes a setting of a machine, and resets the setting when it ends."""
 
 _LASTING_FAULTS = (Pause, Partition, Isolate, Link, BadDisk, BadClock, Slow, Late, Replay)
 _CHANGE_REQUIREMENTS = {
@@ -77,12 +84,43 @@ class FaultTracker:
         self._without_leader: set[Fault] = set()
         self._impossible: dict[Change, Membership] = {}
         self._requested: set[Change] = set()
+        self._outages: dict[str, tuple[Outage, Instant]] = {}
+        """The latest outage of each member, and its planned end."""
+        self._machine_faults: dict[str, list[MachineFault]] = {}
+        self._disturbed: dict[Fault, str] = {}
+        """The faults that another fault has cut short or hidden, with the explanations."""
         self.unused_filters: dict[Link, _MessageFilter] = {}
         """The active link faults with `drop` that haven't matched a message yet."""
 
     def record_effect(self, fault: Fault) -> None:
         """Record that a fault has happened."""
         self._effective.add(fault)
+
+    def record_outage(self, name: str, fault: Outage, now: Instant) -> None:
+        """Record that a fault has taken a member down."""
+        self._outages[name] = fault, now + fault.down * MILLISECOND
+
+    def record_restart(self, name: str, now: Instant) -> None:
+        """Record the restart of a member, which the end of another fault may cause too early."""
+        if name not in self._outages:
+            return
+        fault, end = self._outages.pop(name)
+        if now < end:
+            at = format_duration(now // MILLISECOND * MILLISECOND)
+            self._disturbed[fault] = f"the end of another fault restarted {name} early, at {at}"
+
+    def record_machine_fault(self, name: str, fault: MachineFault) -> None:
+        """Record that a fault of a member's machine begins, and check it for overlaps."""
+        earlier = self._machine_faults.setdefault(name, [])
+        for other in earlier:
+            if type(other) is type(fault) and fault.at < other.at + other.span:
+                at = format_duration(fault.at * MILLISECOND)
+                self._disturbed[other] = f"another fault of this kind replaced it on {name} at {at}"
+        earlier.append(fault)
+        if name in self._outages and fault.node != ANY:
+            _, end = self._outages[name]
+            if (fault.at + fault.span) * MILLISECOND <= end:
+                self._disturbed[fault] = f"{name} was down throughout the fault"
 
     def record_missing_leader(self, fault: Fault) -> None:
         """Record that a fault needed a leader when there was none."""
@@ -130,6 +168,8 @@ class FaultTracker:
             return reason
         if isinstance(fault, Change) and fault in self._impossible and fault not in self._requested:
             return _explain_impossible_change(fault, self._impossible[fault])
+        if fault in self._disturbed:
+            return self._disturbed[fault]
         return None if fault in self._effective else _explain_missing_effect(fault)
 
 

@@ -22,7 +22,7 @@ from functools import partial
 from operator import call
 
 from simswarm.hunt.raft.member_inspector import MemberInspector
-from simswarm.hunt.raft.missed_faults import FaultTracker, is_only_a_filter
+from simswarm.hunt.raft.missed_faults import FaultTracker, MachineFault, Outage, is_only_a_filter
 from simswarm.hunt.raft.node import HaltedMember, MemberBooter, OperatorRequests
 from simswarm.hunt.raft.operator import Operator, Request
 from simswarm.hunt.raft.plan import (
@@ -137,13 +137,13 @@ class Nemesis:
 
     def _begin_fault(self, fault: Fault) -> None:
         match fault:
-            case Crash(_, node, lose, down):
-                self._crash_member(self._resolve_target(node), lose, down, "crash")
+            case Crash(_, node, lose):
+                self._crash_member(self._resolve_target(node), fault, lose, "crash")
             case CrashOnEvent():
                 self._arm_crash_on_event(fault)
-            case PowerLoss(_, nodes, down):
+            case PowerLoss(_, nodes):
                 for node in nodes:
-                    self._crash_member(self._resolve_target(node), "unsynced", down, "power_loss")
+                    self._crash_member(self._resolve_target(node), fault, "unsynced", "power_loss")
             case Pause(_, node, span):
                 for name in self._resolve_targets(node):
                     if self.world.pause(name):
@@ -169,8 +169,9 @@ class Nemesis:
                 for name in self._resolve_targets(fault.node):
                     self._inject_machine_fault(name, fault)
 
-    def _inject_machine_fault(self, name: str, fault: BadDisk | BadClock | Slow | Late) -> None:
+    def _inject_machine_fault(self, name: str, fault: MachineFault) -> None:
         span, world = fault.span, self.world
+        self.tracker.record_machine_fault(name, fault)
         match fault:
             case BadDisk():
                 self._inject_disk_fault(name, fault)
@@ -215,7 +216,7 @@ class Nemesis:
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
 
-    def _crash_member(self, name: str, lose: Loses, down: int, kind: str) -> None:
+    def _crash_member(self, name: str, fault: Outage, lose: Loses, kind: str) -> None:
         if not name or name in self.lost:
             return
         if self._stop_member(name, lose):
@@ -223,12 +224,16 @@ class Nemesis:
                 kind = "wipe"
                 self.lost[name] = None
             self.fired[kind] += 1
-            self._schedule_after(down, self._restart_member, name)
+            self._schedule_restart(name, fault)
+
+    def _schedule_restart(self, name: str, fault: Outage) -> None:
+        self.tracker.record_outage(name, fault, self.world.now)
+        self._schedule_after(fault.down, self._restart_member, name)
 
     def _crash_on_event(self, name: str, fault: CrashOnEvent) -> None:
         if self.world.host(name).up:
             self.tracker.record_effect(fault)
-        self._crash_member(name, fault.lose, fault.down, "crash_on_event")
+        self._crash_member(name, fault, fault.lose, "crash_on_event")
 
     def _stop_member(self, name: str, lose: Loses) -> bool:
         """Crash a member without restarting it. Return False if it is down already."""
@@ -242,6 +247,7 @@ class Nemesis:
         host = self.world.host(name)
         gone = name in self.lost or name in self.removed
         if not self._is_recovering and not gone and host.boot_number:
+            self.tracker.record_restart(name, self.world.now)
             self.world.restart(name)
 
     def _arm_crash_on_event(self, fault: CrashOnEvent) -> None:
@@ -260,7 +266,7 @@ class Nemesis:
         if self.world.damage_disk(name, 0, _DIRECTORIES[fault.where]):
             self.fired["corrupt"] += 1
             self._damaged[name] = None
-        self._schedule_after(fault.down, self._restart_member, name)
+        self._schedule_restart(name, fault)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
 
@@ -419,7 +425,7 @@ class Nemesis:
         if fault is not None:
             self.fired["effect"] += 1
             self.tracker.record_effect(fault)
-            self._schedule_after(fault.down, self._restart_member, host.name)
+            self._schedule_restart(host.name, fault)
         elif host.disk.fault == DiskFault():
             self._schedule_after(self.plan.max_election_timeout, self._restart_member, host.name)
 

@@ -450,6 +450,8 @@ class Plan(Value, frozen=True):
         _check_range("think", self.think, 1, 60_000)
         _check_range("keys", self.keys, 1, 64)
         _check_range("spares", self.spares, 0, 8)
+        if self.core:
+            _check_range("core", self.core, self.majority, len(self.machines))
         _check_range("snapshot_every", self.snapshot_every, 0, 1 << 20)
         _check_range("snapshot_keep", self.snapshot_keep, 0, 1 << 20)
         _check_range("segment_bytes", self.segment_bytes, 0, 1 << 30)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from types import SimpleNamespace
 
 from simswarm.hunt.raft.nemesis import Nemesis
-from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.plan import Crash, Plan
 from simswarm.swarm.base.effects import Halt, Outbox, Shutdown, TimerKey, Write, WriteMode
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.records import frame, frame_file
@@ -87,6 +87,8 @@ def a_torn_tail_is_cut_off():
 class _World:
     """A world in which every crash happens and nothing else does."""
 
+    now = 0
+
     def __init__(self):
         self.env = SimpleNamespace(call_at=self.nothing, call_in=self.nothing)
 
@@ -100,7 +102,7 @@ class _World:
 @rule("D11")
 def a_member_without_its_disk_stays_away():
     nemesis = Nemesis(_World(), Plan())  # type: ignore[arg-type]
-    nemesis._crash_member("m1", "disk", 10, "crash")
+    nemesis._crash_member("m1", Crash(0, "m1", "disk", 10), "disk", "crash")
     return "m1" in nemesis.lost
 
 
