@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -11,10 +12,16 @@ from simswarm.analysis.audit.services.memory_usage import list_memory_assumption
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.constraints import satisfies
 
 _MAX_NAMES = 3
 """The number of names in the summary of an assumption."""
+_EXCLUDES_MACHINE = re.compile(
+    r"\s*(node\.labels\.)?(?P<original>node\.(?P<key>id|ip|hostname)\s*!=.*)", re.IGNORECASE
+)
+"""Matches a constraint that excludes a machine, even if it was rewritten to use a label."""
 
 
 def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
@@ -37,6 +44,8 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
         yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
     settings = (setting for setting in audit_input.assumptions if not _is_external_object(setting))
     yield from merge_assumption_lines(map(str, settings))
+    if constraints := _list_ineffective_exclusions(setup):
+        yield f"{', '.join(constraints)} excludes no node, so fewer real nodes may be eligible"
     if not all(profile.is_start_time_known for profile in setup.profiles.values()):
         yield "a server listens 2 s after its start (images.IMAGE.listen)"
     # A partition's finding names this assumption too, but without a finding it decides a PASS.
@@ -55,6 +64,20 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
+
+
+def _list_ineffective_exclusions(setup: Setup) -> list[str]:
+    """Return each `!=` constraint on a machine that no simulated node stands for."""
+    nodes = build_scheduler_nodes(setup.audit_input.scenario.cluster)
+    services_by_constraint: dict[str, list[str]] = {}
+    for name, profile in setup.profiles.items():
+        for text in profile.spec.task.placement.constraints:
+            match = _EXCLUDES_MACHINE.fullmatch(text)
+            if match is None or not all(satisfies((text,), node) for node in nodes):
+                continue
+            if match["key"].lower() != "hostname" or not setup.audit_input.is_cluster_known:
+                services_by_constraint.setdefault(match["original"], []).append(name)
+    return [f"{text} ({_abbreviate(names)})" for text, names in services_by_constraint.items()]
 
 
 def _is_external_object(assumption: Assumption) -> bool:
@@ -109,7 +132,7 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
         if _may_lose_state(profile) and not _is_disposable_store(profile)
     ]:
         yield RoutineAssumption(
-            f"no state in {_abbreviate(bare)}",
+            f"without a volume, {_abbreviate(bare)} may start empty",
             f"services without a volume, which may start empty: {', '.join(bare)} "
             "(applications.SERVICE.state)",
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple
 from simswarm.analysis.audit.checks.context import Observations
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Crash, Deploy, Experiment, Patch, Release
+from simswarm.analysis.audit.experiments.planning import list_experiments
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import (
     INDEFINITE,
@@ -34,6 +35,8 @@ class Cell(NamedTuple):
 
     seconds: float
     has_lost_data: bool
+    is_lower_bound: bool = False
+    """True if another experiment of this kind has no result, and may have a worse effect."""
 
 
 class RoutineAssumption(NamedTuple):
@@ -102,7 +105,10 @@ class Report:
     unchecked: tuple[str, ...]
     """The services and experiments without a result, each with the reason."""
     effects: Mapping[str, Mapping[str, Cell]]
-    """The worst effect on each service, by service name and then by entry of `COLUMNS`."""
+    """The worst effect on each service, by service name and then by entry of `COLUMNS`.
+
+    A cell is absent if its effect is unknown.
+    """
     changes: Changes
     """The combined changes of all fixes."""
     origins: Sequence[StackOrigin]
@@ -220,8 +226,35 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
                 moved = relocated.services.get(name) if relocated else None
                 has_lost_data |= moved is not None and moved.has_lost_data
             table[name][column] = Cell(max(worst.seconds, compute_downtime(effect)), has_lost_data)
+    for name, column in _list_incomplete_cells(setup, observations):
+        cell = table[name].pop(column, None)
+        if cell is not None and (cell.seconds or cell.has_lost_data):
+            table[name][column] = cell._replace(is_lower_bound=cell.seconds < INDEFINITE)
     unchecked = setup.audit_input.missing.unchecked_services
     return {name: cells for name, cells in table.items() if name not in unchecked}
+
+
+def _list_incomplete_cells(setup: Setup, observations: Observations) -> Iterator[tuple[str, str]]:
+    """Yield the service and column of each cell that an experiment without a result could raise.
+
+    Maintenance is left out, because its retry replaces an experiment without a result.
+    """
+    # An interrupted audit has no observation for some of its experiments.
+    planned = [] if setup.baseline is None else list_experiments(setup)
+    for experiment in dict.fromkeys((*planned, *observations)):
+        column, observation = get_report_column(experiment), observations.get(experiment)
+        if not column:
+            continue
+        has_result = observation is not None and not observation.incomplete_reason
+        match experiment:
+            case Crash() if not has_result:
+                yield from ((name, column) for name in setup.profiles)
+            case Release(service) if not has_result:
+                affected = () if observation is None else observation.services
+                yield from ((name, column) for name in (service, *affected))
+            case Release(service, "good"):
+                if observations[experiment].services[service].update != "completed":
+                    yield service, column
 
 
 def get_report_column(experiment: Experiment) -> str:

@@ -16,7 +16,7 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY
 from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal
-from simswarm.analysis.audit.fixes.releases import propose_release_fix
+from simswarm.analysis.audit.fixes.releases import choose_start_period, propose_release_fix
 from simswarm.analysis.audit.fixes.safety import (
     AFTER_PIN,
     IF_CAPACITY,
@@ -31,7 +31,7 @@ from simswarm.analysis.audit.fixes.safety import (
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.traefik.settings import mounts_docker_socket
-from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
@@ -160,7 +160,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
         case "never-restarted":
             return _propose_restart_fix(profile.restart)
         case "slow-start":
-            period: Duration = max(MINUTE, 3 * setup.get_start_up_time(profile.name))
+            period = choose_start_period(setup, profile)
             keys = {("healthcheck", "start_period"): format_duration(period)}
             tradeoff = (
                 "the service's tasks restart once",

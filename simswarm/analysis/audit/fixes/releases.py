@@ -19,11 +19,18 @@ from simswarm.analysis.audit.fixes.safety import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
-from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 _NO_FAILURE_RATIO = 0.001
 """A ratio that tolerates no failed task. Docker ignores a 0 in an override file."""
+_START_MARGIN = 3
+"""The multiple of the start-up time that a fix allows for. The slow-start experiment uses twice."""
+
+
+def choose_start_period(setup: Setup, profile: Profile) -> Duration:
+    """Return a `start_period` that is well above the start-up time of a service."""
+    return max(MINUTE, _START_MARGIN * setup.get_start_up_time(profile.name))
 
 
 def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> Proposal:
@@ -73,7 +80,7 @@ def _build_update_settings(
     check_helps = has_spare_task or is_broken
     if not profile.has_health_check and profile.route and check_helps and can_restart:
         keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
-        keys["healthcheck", "start_period"] = "60s"
+        keys["healthcheck", "start_period"] = f"{choose_start_period(setup, profile) // SECOND}s"
         parts.append("a health check")
     if can_overlap and not profile.starts_first:
         set_update_key("order", "start-first")

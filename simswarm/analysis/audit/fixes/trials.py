@@ -244,7 +244,7 @@ def _build_tested_fix(
             else []
         )
     remaining = trial.findings.get(key)
-    if key[0] == "broken-release" and key[1]:
+    if key[0] == "broken-release" and key[1] and remaining is None:
         seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])
         if seconds > 0:
             costs.append("a broken release still causes a short downtime")

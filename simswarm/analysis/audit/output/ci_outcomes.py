@@ -21,6 +21,8 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         name = " of ".join(filter(None, finding.key))
         message = f"{finding.message}: {finding.cause}"
         proposal = entry.fix.description if entry.fix else entry.advice
+        if entry.fix and entry.fix.left:
+            proposal += f" (tested, but {entry.fix.left.message})"
         if entry.accepted:
             effect = f" ({finding.message})" if entry.is_caused_by_deploy else ""
             yield Outcome(name, "skipped", f"accepted: {entry.accepted}{effect}", finding.place)

@@ -111,6 +111,7 @@ class TextReport:
         advised = Group(tuple(entry for entry in group.entries if entry.fix is None))
         advice = _describe_fixes(advised, names_services=True)
         yield from self._format_fields("fix", [*_describe_changed_keys(group), *advice])
+        yield from self._format_field("remains", _join_unique(_describe_remaining(group)))
         yield from self._format_tradeoffs(group.entries)
 
     def _format_entry(self, entry: Entry) -> Iterator[str]:
@@ -262,6 +263,8 @@ def _format_cell(cell: Cell | None) -> str:
     if cell is None:
         return "?"
     downtime = format_seconds(cell.seconds) if cell.seconds else "-"
+    if cell.is_lower_bound:
+        downtime = f">= {downtime}" if cell.seconds else "?"
     return f"{downtime} *" if cell.has_lost_data else downtime
 
 
@@ -297,21 +300,41 @@ def _describe_remainder(fix: Fix) -> str:
 def _describe_changed_keys(group: Group) -> Iterator[str]:
     """Yield the keys that a group's fixes set, with one line for all services that share them."""
     services_by_key: dict[tuple[str, str, str], dict[str, None]] = {}
+    partial_keys: set[tuple[str, str, str]] = set()
     for entry in group.entries:
-        changes = entry.fix.changes.complete if entry.fix else {}
-        for service, keys in changes.items():
+        if entry.fix is None:
+            continue
+        for service, keys in entry.fix.changes.complete.items():
             for parent, key, value in _flatten(keys):
                 services_by_key.setdefault((parent, key, value), {})[service] = None
+                if not entry.fix.holds:
+                    partial_keys.add((parent, key, value))
     lines: dict[tuple[str, str], list[str]] = {}
+    partial_lines = set()
     most_common_first = sorted(services_by_key.items(), key=lambda item: -len(item[1]))
     for (parent, key, value), services in most_common_first:
         names = ", ".join(name for name in group.services if name in services)
         lines.setdefault((names, parent), []).append(f"{key}: {value}")
+        if (parent, key, value) in partial_keys:
+            partial_lines.add((names, parent))
     for (names, parent), settings in lines.items():
         line = f"{parent}: {{{', '.join(settings)}}}"
         if len(group.services) > 1:
             line = f"{'all' if names == ', '.join(group.services) else names}: {line}"
-        yield line if YOUR_COMMAND in line else f"{line} (tested)"
+        result = "tested: helps" if (names, parent) in partial_lines else "tested"
+        yield line if YOUR_COMMAND in line else f"{line} ({result})"
+
+
+def _describe_remaining(group: Group) -> Iterator[str]:
+    """Yield the worst finding of each check that remains after a group's fixes."""
+    by_check: dict[str, list[Finding]] = {}
+    for entry in group.entries:
+        if entry.fix is not None and entry.fix.left is not None:
+            by_check.setdefault(entry.finding.check, []).append(entry.fix.left)
+    for findings in by_check.values():
+        worst, *others = sorted(findings, key=lambda finding: -finding.seconds)
+        services = ", ".join(finding.service or "" for finding in others)
+        yield f"{worst.message} (at most as long: {services})" if others else worst.message
 
 
 def _flatten(keys: Mapping[str, Any], parent: str = "") -> Iterator[tuple[str, str, str]]:

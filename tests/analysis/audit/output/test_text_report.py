@@ -73,7 +73,7 @@ def test_a_pass_names_the_routine_assumptions(report):
     passed = only(report, "db")
     text = "\n".join(TextReport(passed, summarize(passed), None).format_short())
     assert "no requests to mail, db" in text
-    assert "no state in queue" in text
+    assert "without a volume, queue may start empty" in text
 
 
 def test_the_verbose_report_has_every_finding_and_assumption(report):

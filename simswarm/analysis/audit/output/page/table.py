@@ -41,6 +41,8 @@ def _render_cell(cell: Cell | None, column: str, entries: Sequence[Entry]) -> st
     if cell is None:
         return '<td><span class="muted">not checked</span></td>'
     downtime = format_seconds(cell.seconds) if cell.seconds else "none"
+    if cell.is_lower_bound:
+        downtime = f"at least {downtime}" if cell.seconds else "not checked"
     entry = next((entry for entry in entries if _explains(entry, cell, column)), None)
     if entry is None:
         style = "" if cell.seconds or cell.has_lost_data else ' class="pass"'
