@@ -10,6 +10,8 @@ from simswarm.live.validate.differences import Difference
 from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, Sample
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.images import shorten_image_name
 
 NOTABLE = Tolerance(0.3, 0.3, 0.25)
 """The tolerance within which real and simulated medians are considered equal."""
@@ -31,8 +33,12 @@ def find_likely_reasons(
     facts: Sequence[Difference],
     samples: Sequence[Sample],
     runs: Sequence[RealRun],
+    omissions: Iterable[str] = (),
 ) -> list[str]:
-    """Return the likely causes of mispredictions, most likely first, and any machine faults."""
+    """Return the likely causes of mispredictions, most likely first, and any machine faults.
+
+    `omissions` describes the parts of the scenario that only the real runs have executed.
+    """
     missed = [prediction for prediction in predictions if prediction.predicted is False]
     deciding = [fact for fact in facts if fact.decides]
     reasons = list(_describe_disturbances(runs))
@@ -59,6 +65,7 @@ def find_likely_reasons(
         *_explain_invariant_and_timer_differences(deciding),
         *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
+        *omissions,
         *times,
         *reasons,
     ]
@@ -132,6 +139,23 @@ def _compare_medians(
         if real is not None and not NOTABLE.allows(real, expected, expected):
             parts.append(f"{real:.1f} s {'live' if column == 'live' else 'in Docker'}")
     return f"{' and '.join(parts)}, simulated {expected:.1f} s" if parts else ""
+
+
+def describe_ignored_commands(scenario: Scenario, runs: Sequence[RealRun]) -> Iterator[str]:
+    """Yield a hint if real images have run commands that the simulation ignores."""
+    if scenario.cluster.commands:
+        return
+    names = []
+    for spec in scenario.services:
+        container = spec.task.container
+        is_real = any(shorten_image_name(container.image) not in run.stub_images for run in runs)
+        if is_real and (container.command or container.args):
+            names.append(spec.name)
+    if names:
+        yield (
+            f"the simulation ignores the command of {', '.join(names)}: describe its behavior "
+            "under `images` (`exit`, `listen`), or set `cluster.commands: on` for simple commands"
+        )
 
 
 def _describe_scenario_deviations(runs: Sequence[RealRun]) -> Iterator[str]:
