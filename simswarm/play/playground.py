@@ -117,6 +117,8 @@ class Playground:
         """The number of times that the session has been replaced."""
         self.replaced_at: Instant = 0
         """The session time from which the latest rewind or restart continued."""
+        self.earliest_rewind: Instant = 0
+        """The earliest session time to which a rewind keeps the setup of the current lesson."""
         self.replay_progress: ReplayProgress | None = None
         """The progress of a rewind or restart, or None if none is running."""
         self.before_replacement: list[Callable[[], None]] = []
@@ -179,6 +181,7 @@ class Playground:
         """Discard the session, and start from a result of `load_start_scenario`. Files are kept."""
         async with self._replacing:
             await self._replace_session(scenario, scenario.until or 0, ApiState())
+            self.earliest_rewind = 0
 
     async def _replace_session(self, scenario: Scenario, end: Instant, state: ApiState) -> None:
         """Replay a scenario up to `end`, and switch to it. A cancellation keeps the old session."""

@@ -185,3 +185,15 @@ def test_a_script_ends_by_naming_the_step_that_is_not_done(script: str, ending: 
 
     asyncio.run(run())
     assert notices.getvalue().rstrip().endswith(ending)
+
+
+@pytest.mark.parametrize(("target", "seconds"), [("--to 0s", 30), ("21s", 30), ("20s", 10)])
+def test_a_rewind_cannot_undo_the_setup(target: str, seconds: int) -> None:
+    async def act(student: Student) -> None:
+        await student.type("node1", "sleep 20")
+        await student.type("node1", f"sim rewind {target}")
+        session = student.playground.session
+        assert session.now // SECOND == seconds
+        assert not session.runner.simulation.view.truth.is_up("node2")
+
+    run_lesson(build_lesson({"ran": "x"}, setup=["sleep 10", "sim crash node2"]), act)

@@ -140,6 +140,7 @@ async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress
         raise _build_setup_error(lesson, f"it took more than {SETUP_LIMIT_SECONDS} s") from None
     finally:
         playground.session.set_speed(speed)
+    playground.earliest_rewind = playground.session.now
     return LessonProgress(playground, lesson)
 
 

@@ -148,7 +148,13 @@ def _parse_time(text: str) -> Duration:
 
 
 async def _rewind(invocation: Invocation, to: Instant) -> None:
-    now = invocation.playground.session.now
+    now, earliest = invocation.playground.session.now, invocation.playground.earliest_rewind
+    if earliest > 0 and not earliest <= to <= now:
+        raise CommandError(
+            f"sim: can't rewind that far: the lesson's setup ended at {_format_time(earliest)}, "
+            f"and it is now {_format_time(now)}; choose a time in between, "
+            "or start the lesson again"
+        )
     if not 0 <= to <= now:
         raise CommandError(
             f"sim: can't rewind that far: the session runs from 0 s to {_format_time(now)}; "
