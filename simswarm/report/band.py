@@ -3,16 +3,25 @@
 A quantile has no value if too many runs are censored. The line or the band then has a gap. The
 numbers of censored runs (`> 55 s`) and of runs without a value are shown above the plot, where they
 hide no data.
+
+Categories have no order, so no line or band joins them. A value that the band joins to no neighbor
+gets a range mark instead.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import inf, nan
+from math import inf, isnan, nan
 from typing import TYPE_CHECKING
 
 from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
-from simswarm.report.sample import Limit, Sample, build_censoring_notes, compute_axis_maximum
+from simswarm.report.sample import (
+    ALL_RUNS,
+    Limit,
+    Sample,
+    build_censoring_notes,
+    compute_axis_maximum,
+)
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
@@ -22,7 +31,9 @@ Curve = Mapping[str, Sample]
 """Maps each value of the swept parameter (as a string) to the measurements for that value."""
 COUNTS = ("sample", "value", "runs", "censored", "partial", "unmeasured")
 QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
-LEGEND_TITLE = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
+LEGEND_TITLE = "point: median · bar: its 95 % interval · shaded: 10 to 90 % of runs"
+RANGE_MARK_WIDTH = 14
+"""The width of the mark that replaces the band at an isolated value, in points."""
 MIN_RUNS_FOR_INTERVAL = 6
 """With fewer runs, even their whole range contains the median with a probability below 95 %."""
 NOTE_HEIGHT = 11
@@ -44,14 +55,17 @@ def plot_percentile_band(
         limits: Values to mark with horizontal lines.
     """
     figure, axes = new_figure(title)
-    places = _compute_x_positions([value for curve in curves.values() for value in curve])
+    values = list(dict.fromkeys(value for curve in curves.values() for value in curve))
+    scale = _place_on_scale(values)
+    places = scale or {value: float(place) for place, value in enumerate(values)}
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     rows: list[dict[str, Cell]] = []
     note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
-        _draw_curve(axes, name, number, points, top)
+        _draw_ranges(axes, number, points, is_ordered=scale is not None)
+        _draw_medians(axes, name, number, points, top, is_ordered=scale is not None)
         if any(sample.describe_unknown() for sample in points.values()):
             _annotate_unknown_runs(axes, number, points, note_lines)
             note_lines += 1
@@ -68,6 +82,7 @@ def plot_percentile_band(
             f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
         )
     legend = figure.legend(
+        *axes.get_legend_handles_labels(),
         title="\n".join([LEGEND_TITLE, *notes]),
         title_fontsize=9,
         alignment="left",
@@ -93,21 +108,52 @@ def _draw_x_axis(axes: Axes, parameter: str, places: Mapping[str, float]) -> Non
     axes.set(xlabel=label, xmargin=0.08)
 
 
-def _draw_curve(
-    axes: Axes, name: str, number: int, points: Mapping[float, Sample], top: float
+def _compute_quantiles(points: Mapping[float, Sample], share: float) -> list[float]:
+    """Return a quantile of each sample, or NaN where it is censored."""
+    quantiles = [sample.quantile(share) for sample in points.values()]
+    return [nan if value is None else value for value in quantiles]
+
+
+def _draw_ranges(
+    axes: Axes, number: int, points: Mapping[float, Sample], *, is_ordered: bool
+) -> None:
+    """Shade the 10th to 90th percentile: as a band between neighbors, and otherwise as a mark."""
+    colour, _ = get_line_style(number)
+    lows, highs = _compute_quantiles(points, 0.1), _compute_quantiles(points, 0.9)
+    if is_ordered:
+        axes.fill_between(list(points), lows, highs, color=colour, alpha=0.15, lw=0)
+    known = {index for index, high in enumerate(highs) if not isnan(high)}
+    for index, position in enumerate(points):
+        is_in_band = is_ordered and (index - 1 in known or index + 1 in known)
+        if index in known and not is_in_band:
+            axes.vlines(
+                position,
+                lows[index],
+                highs[index],
+                color=colour,
+                alpha=0.15,
+                linewidth=RANGE_MARK_WIDTH,
+                gid="range",
+            )
+
+
+def _draw_medians(
+    axes: Axes,
+    name: str,
+    number: int,
+    points: Mapping[float, Sample],
+    top: float,
+    *,
+    is_ordered: bool,
 ) -> None:
     colour, dash = get_line_style(number)
-
-    def compute_quantiles(share: float) -> list[float]:
-        quantiles = [sample.quantile(share) for sample in points.values()]
-        return [nan if value is None else value for value in quantiles]
-
-    positions = list(points)
-    axes.fill_between(
-        positions, compute_quantiles(0.1), compute_quantiles(0.9), color=colour, alpha=0.15, lw=0
-    )
     axes.plot(
-        positions, compute_quantiles(0.5), color=colour, linestyle=dash, marker="o", label=name
+        list(points),
+        _compute_quantiles(points, 0.5),
+        color=colour,
+        linestyle=dash if is_ordered else "none",
+        marker="o",
+        label=None if name == ALL_RUNS else name,
     )
     for position, sample in points.items():
         if sample.size >= MIN_RUNS_FOR_INTERVAL:
@@ -145,18 +191,17 @@ def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
     return row | {"p50_low": low, "p50_high": None if high == inf else high}
 
 
-def _compute_x_positions(values: Sequence[str]) -> dict[str, float]:
+def _place_on_scale(values: Sequence[str]) -> dict[str, float] | None:
     """Return the position of each value on the horizontal axis, from left to right.
 
-    Numbers, percentages and durations are drawn to scale. Other values are evenly spaced.
+    The result is None unless the values are distinct numbers, percentages or durations.
     """
-    evenly = {value: float(place) for place, value in enumerate(dict.fromkeys(values))}
     try:
-        places = {value: _parse_number(value) for value in evenly}
+        places = {value: _parse_number(value) for value in values}
     except ValueError:
-        return evenly
+        return None
     if len(set(places.values())) < len(places):
-        return evenly
+        return None
     return dict(sorted(places.items(), key=lambda item: item[1]))
 
 

@@ -20,6 +20,9 @@ from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 
+ALL_RUNS = "all"
+"""The name of the only series of a figure whose runs are not grouped. Legends omit it."""
+
 
 class Limit(Value, frozen=True):
     """A limit that a figure marks with a line."""
@@ -225,7 +228,8 @@ def ecdf(
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
         colour, dash = get_line_style(number)
-        label = f"{name} ({sample.describe_runs()})"
+        runs = sample.describe_runs()
+        label = runs if name == ALL_RUNS else f"{name} ({runs})"
         # later curves are thinner, so that equal ones don't hide each other
         width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
         first = instants[0] if sample.reached else 0.0

@@ -36,3 +36,26 @@ def test_counts_of_unknown_runs_are_above_the_data():
     figure.draw_without_rendering()
     (axes,) = figure.axes
     assert axes.texts[0].get_window_extent().y0 >= axes.get_window_extent().y1
+
+
+def list_range_marks(figure):
+    """Return the position of each mark for the 10th to 90th percentile."""
+    marks = [item for item in figure.axes[0].collections if item.get_gid() == "range"]
+    return [segment[0][0] for mark in marks for segment in mark.get_segments()]
+
+
+def test_only_a_value_without_measured_neighbors_gets_a_range_mark():
+    censored = Sample((), (90.0, 90.0))
+    figure = draw({"1": SIX, "2": censored, "3": SIX, "4": SIX}).figure
+    assert list_range_marks(figure) == [1]
+
+
+def test_categories_are_not_joined():
+    figure = draw({"w1": SIX, "m1": SIX}).figure
+    assert list_range_marks(figure) == [0, 1]
+    assert figure.axes[0].lines[0].get_linestyle() == "None"
+    assert "line" not in figure.legends[0].get_title().get_text()
+
+
+def test_a_single_series_has_no_legend_entry():
+    assert draw({"1": SIX}).figure.legends[0].get_texts() == []
