@@ -141,6 +141,9 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         runner = ScenarioRunner.replay_until(scenario, to, scenario.x_mutant)
     snapshot: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     snapshot |= serialize_state(runner.simulation.view)
+    notes = runner.simulation.view.split_brain.list_notes()
+    if notes:
+        snapshot["warnings"] = notes
     if state.format != "text":
         print_json(snapshot)
         return
@@ -150,6 +153,8 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
     put(
         f"at {runner.end / 1e9:g} s, in the managers' view ('leader' and '(off)' are actual states)"
     )
+    for note in notes:
+        put(f"  note  {note}")
     for name, node in snapshot["nodes"].items():
         flags = "leader" if node["leader"] else node["role"]
         up = "" if node["up"] else "  (off)"

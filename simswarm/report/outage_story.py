@@ -5,7 +5,7 @@ Outages are detected in `runner/outages.py`. A single request is explained in `r
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -18,10 +18,16 @@ class OutageNarrator:
     def __init__(self, add_line: Callable[[Instant, str, str], None]) -> None:
         """Store the callback `add_line`, which takes a time, a sentence and an event id."""
         self._add_line = add_line
-        self._reported_causes: defaultdict[str, set[str]] = defaultdict(set)
-        """Maps each flow to the causes already reported for its current outage."""
+        self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
+        """Maps each flow to the causes already reported for its current outage, in order."""
+        self._failures: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        """Maps each flow to the numbers of failed requests in its current outage, by cause."""
         self._began: dict[str, Instant] = {}
         """Maps each flow to the start time of its current outage."""
+
+    def count_failure(self, record: TraceRecord) -> None:
+        """Count the cause in a `request.failed` record."""
+        self._failures[record.get("flow")][record.get("cause") or record.get("error")] += 1
 
     def on_record(self, record: TraceRecord) -> None:
         """Add a story line when an outage starts, gains a new cause, or ends."""
@@ -30,18 +36,20 @@ class OutageNarrator:
         subject, reported = _describe_flow(record), self._reported_causes[flow]
         began = self._began.setdefault(flow, since)
         if record.get("state") == "ok":
+            summary = _describe_failed_requests(record, since - began)
+            failures = self._failures.pop(flow, None)
+            if failures and reported:
+                main_cause, count = failures.most_common(1)[0]
+                if count > failures[reported[0]]:
+                    summary += f"; most frequent cause ({count}): {main_cause}"
             reported.clear()
             del self._began[flow]
-            self._add_line(
-                since,
-                f"{subject} succeed again: {_describe_failed_requests(record, since - began)}",
-                "",
-            )
+            self._add_line(since, f"{subject} succeed again: {summary}", "")
             return
         error = record.get("message")
         cause = record.get("cause") or error
         if cause not in reported:
-            reported.add(cause)
+            reported.append(cause)
             why = error if cause == error else f"{cause} ({error})"
             self._add_line(since, f"{subject} fail: {why}", "")
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from simswarm.docker.units import strip_image_digest
+from simswarm.docker.update_states import is_rollback_overwritten
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
@@ -353,6 +354,11 @@ class ServiceNarrator:
             "rollback_paused": f"rollback of {service.name} is paused: {why}",
             "rollback_completed": f"rollback of {service.name} is complete",
         }.get(state)
+        if is_rollback_overwritten(record.get("from", None), state):
+            sentence = (
+                f"{service.name} stays rolled back, but Swarm changes its update state "
+                "to 'completed' (a quirk of Docker)"
+            )
         was_updating, service.updating = service.updating, state in ("updating", "rollback_started")
         if sentence:
             self._add_line(record.t, sentence)

@@ -118,6 +118,7 @@ class Story:
         self._repeat_counts: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
+        self._outages = OutageNarrator(self._add_line)
         self._handlers = self._build_handlers()
         if scenario is not None and self._raft_alone:
             narrator = MembershipNarrator(scenario, self._add_editable_line)
@@ -134,6 +135,7 @@ class Story:
             "process.crash": self._on_crash,
             "process.restart": self._on_restart,
             "node.stopping": self._on_daemon_stopping,
+            "node.manager": self._on_manager_change,
             "node.state": self._on_node_state,
             "node.availability": self._on_availability_change,
             "node.locked": self._on_cannot_rejoin,
@@ -149,7 +151,7 @@ class Story:
             "memory.kill": self._on_oom_kill,
             "gossip.member": self._on_gossip_member_change,
             "gossip.unreadable": self._on_undecryptable_gossip,
-            "traffic.state": OutageNarrator(self._add_line).on_record,
+            "traffic.state": self._outages.on_record,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
             "engine.health": self._services.on_health,
@@ -186,6 +188,8 @@ class Story:
             self._indexes[record.get("index", 0)] = None
             if len(self._indexes) > RECENT_INDEXES:
                 del self._indexes[next(iter(self._indexes))]
+        if record.kind == "request.failed":
+            self._outages.count_failure(record)
         self._services.track_containers(record)
         if handler is not None:
             self._services.report_due_changes(record.t)
@@ -408,6 +412,20 @@ class Story:
         elif role == "follower" and node in self._down:
             del self._down[node]
             self._add_line(record.t, f"{node} is back, now follower")
+
+    def _on_manager_change(self, record: TraceRecord) -> None:
+        """Report that a node stops being a manager, which also ends its leadership."""
+        if record.get("action") != "stop":
+            return  # A start is reported when the node joins the Raft group.
+        node = record.node
+        if record.get("raft_id") is None:
+            # The record is from Docker's log, which has the same line when dockerd shuts down.
+            self._add_line(record.t, f"{node}'s manager stops")
+        else:
+            self._managers.pop(node, None)
+            self._add_line(record.t, f"{node} stops being a manager")
+        if node in self._leaders:
+            self._record_leader_loss(node, record.t)
 
     def _record_election(self, winner: str) -> None:
         """Replace the leader of the winner's group, which may not know that it was deposed."""

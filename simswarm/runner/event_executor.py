@@ -18,6 +18,7 @@ from itertools import combinations, product
 from typing import Any, NamedTuple, assert_never
 
 from simswarm.docker.client import Done, operations
+from simswarm.docker.client.commands.service import UpdateCommand
 from simswarm.docker.client.pinning import find_unpinned_images
 from simswarm.runner.boots import BootTracker
 from simswarm.runner.bootstrap import build_joining_config
@@ -310,8 +311,8 @@ class EventExecutor:
         self._record_firing(event, nodes, request.method, remarks, idle=idle)
         if idle:
             return UndoAction()
-        if isinstance(action, actions.Update) and not self._has_unfinished_update(action.service):
-            request.on_result = partial(self._check_update, self._number, event, self._firing)
+        if isinstance(action, actions.Update):
+            self._watch_update(event, request, action.service)
         self._send_request(event, request)
         if not isinstance(action, actions.Drain | actions.PauseNode):
             return UndoAction(nodes)
@@ -319,6 +320,11 @@ class EventExecutor:
         end.retry, end.fatal = SECOND, ("not found",)
         end.event = event.id
         return UndoAction(nodes, partial(self._clients.ask, end))
+
+    def _watch_update(self, event: Event, request: ClientRequest, service: str) -> None:
+        """Arrange to report an update that neither changes a service nor restarts its rollout."""
+        if not self._has_unfinished_update(service):
+            request.on_result = partial(self._check_update, self._number, event, self._firing)
 
     def _has_unfinished_update(self, name: str) -> bool:
         """Return True if a rollout is paused or in progress; any update then starts it again."""
@@ -330,19 +336,25 @@ class EventExecutor:
     def _check_update(
         self, number: int, event: Event, firing: Firing, request: Value, result: Result
     ) -> None:
-        """Mark an `update` event as having had no effect if it left the service's spec as it is."""
+        """Warn about an update that left the service's spec as it is.
+
+        An `update` event then counts as having had no effect. A `docker` event doesn't, because it
+        may be meant to show how Docker treats the command.
+        """
         if not isinstance(request, UpdateService) or not isinstance(result, ServiceResult):
             return
         spec = result.service.spec
         if spec != result.service.previous_spec or self.log.has_taken_effect(number):
             return
-        firing.missed = (
-            f"the update changed nothing in {spec.name}; "
-            "to replace its tasks anyway, add 'force: true'"
+        force = "force: true" if event.update else "--force"
+        message = (
+            f"the update changed nothing in {spec.name}; to replace its tasks anyway, add '{force}'"
         )
-        self._add_warning(event, firing.missed)
-        if not event.may_fail:
-            self.failures.setdefault(number, firing.missed)
+        self._add_warning(event, message)
+        if event.update:
+            firing.missed = message
+            if not event.may_fail:
+                self.failures.setdefault(number, message)
 
     def _send_request(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
@@ -412,6 +424,8 @@ class EventExecutor:
         request = build_docker_request(self._world, self._view, action, self._scenario)
         nodes = () if request.host is None else (request.host,)
         self._record_firing(event, nodes, f"docker {without_secrets(request.method)}")
+        if action.parsed is not None and isinstance(action.parsed.command, UpdateCommand):
+            self._watch_update(event, request, action.parsed.command.service)
         self._send_request(event, request)
         return UndoAction()
 

@@ -709,6 +709,7 @@ class ScenarioRunner:
         first_fault_at = self.simulation.actions.first_fault_at
         warnings += self.simulation.expectations.describe_early_passes(first_fault_at)
         warnings += self.simulation.actions.describe_active_faults()
+        warnings += self.simulation.view.split_brain.list_notes()
         warnings += format_leak_notes(self.world)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 

@@ -85,6 +85,7 @@ class Simulation:
         self._monitor = Monitor(self._uptime, self._on_violation) if checks_invariants else None
         commits = self._monitor.commits if self._monitor else CommitTracker()
         self._observer = self._monitor or commits
+        self._is_followed = commits.stream.is_tracking
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self._monitor)
         view.versions = get_client_and_engine_versions(scenario.cluster)
         view.addresses.hostnames = scenario.cluster.nodes_by_hostname
@@ -241,6 +242,7 @@ class Simulation:
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
+        self.view.split_brain.on_record(record, truth, self._is_followed)
         self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
             self.view.data.on_container_start(record)

@@ -20,6 +20,7 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
+from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
@@ -72,6 +73,8 @@ class FlowState:
     """Successful requests by the service that responded, behind the proxy if there is one."""
     reached: set[str] = field(default_factory=set)
     """The services that its requests were sent to, directly or through calls."""
+    port_problems: dict[str, None] = field(default_factory=dict)
+    """The descriptions of the missing published ports that have made requests fail."""
 
     def summary(self) -> dict[str, Any]:
         """Return the flow's entry in the result's `traffic` list. Latencies are in seconds."""
@@ -170,8 +173,10 @@ class TrafficRunner:
             )
 
     def warnings(self) -> Iterator[str]:
-        """Yield the warnings about unmeasured requests."""
+        """Yield the warnings about missing published ports and unmeasured requests."""
         for state in self.flows:
+            for problem in state.port_problems:
+                yield f"requests of '{state.name}' failed because {problem}"
             for reason, count in self._view.requests.log(state.name).misses_by_reason.items():
                 yield f"{plural(count, 'request')} of '{state.name}' went unmeasured: {reason}"
 
@@ -364,6 +369,7 @@ class TrafficRunner:
         state.reached.add(sent.service)
         if outcome.error:
             state.errors[outcome.error] += 1
+            self._record_port_problem(sent)
         else:
             state.latencies[latency // 100_000] += 1
             last = outcome.calls[-1] if sent.request.upstream else outcome
@@ -386,6 +392,18 @@ class TrafficRunner:
                 duration=latency / SECOND,
                 attempts=len(sent.attempts),
             )
+
+    def _record_port_problem(self, sent: PendingRequest) -> None:
+        """Record that a failed request needed a port that its service or proxy doesn't publish."""
+        flow = sent.state.flow
+        front = self._view.committed.services_by_name.get(flow.through or sent.service)
+        if front is None or flow.via not in BY_PORT:
+            return
+        if obstacle := explain_unreachable_service(
+            flow, front.service.spec, client=None, may_change=False
+        ):
+            reason, hint = obstacle
+            sent.state.port_problems[f"'{front.name}' {reason}; {hint}"] = None
 
     def _record_traced_call(self, request: int, outcome: Outcome, depth: int) -> None:
         """Record a traced request attempt or downstream call, with all of its nested calls."""

@@ -23,3 +23,16 @@ events: [{{at: 20s, {event}}}]
 expect: [converged: {settings}]
 """)
     assert any("before the first fault" in note for note in run.result["warnings"]) == has_note
+
+
+@pytest.mark.parametrize(("seen_by", "has_note"), [("managers", True), ("engines", False)])
+def test_a_count_that_passes_before_swarm_notices_a_crash_gets_a_note(seen_by, has_note):
+    run = simswarm.run(f"""\
+simswarm: 1
+cluster: {{managers: 1, workers: 1}}
+stack: {{services: {{web: {{image: nginx, deploy: {{replicas: 2}}}}}}}}
+begin: converged
+events: [{{id: loss, at: 1s, crash: w1}}]
+expect: [running: {{service: web, at_least: 2, after: loss, within: 40s, seen_by: {seen_by}}}]
+""")
+    assert any("already true" in note for note in run.result["warnings"]) == has_note

@@ -59,3 +59,9 @@ def test_an_update_that_changes_nothing_leaves_the_run_undecided():
 )
 def test_an_update_passes_if_it_changes_something_once_or_need_not(event):
     assert run(f"{{id: it, {event}}}").verdict == "pass"
+
+
+@pytest.mark.parametrize(("image", "is_noted"), [("web:1", True), ("web:2", False)])
+def test_a_docker_command_that_updates_nothing_gets_a_note(image, is_noted):
+    finished = run(f"{{id: it, at: 1s, docker: service update --image {image} web}}")
+    assert has_note(finished, "add '--force'") == is_noted

@@ -439,6 +439,11 @@ def test_a_leader_that_steps_down_is_given_its_reason(events, expected):
     assert re.fullmatch(expected, step_downs(events)[0])
 
 
+def test_a_manager_stop_in_dockers_own_log_is_not_told_as_a_change_of_role():
+    lines = told(("m2", "node.manager", {"action": "stop", "raft_id": None}))
+    assert lines == ["m2's manager stops"]
+
+
 def test_a_step_down_without_a_recorded_cause_is_told_without_a_reason():
     assert told(("m1", "raft.role", {"role": "follower", "term": 2}))[0] == "m1 steps down"
 

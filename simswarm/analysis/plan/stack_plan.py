@@ -22,6 +22,7 @@ from simswarm.analysis.surroundings import (
 )
 from simswarm.analysis.work_limit import check_work_limit
 from simswarm.docker.compose.stack_services import build_service_specs
+from simswarm.docker.update_states import is_rollback_overwritten
 from simswarm.files.userfiles import open_file
 from simswarm.report.left_data import find_left_behind_data
 from simswarm.runner.results.result import Json
@@ -467,7 +468,8 @@ def _update_plan_from_trace_record(plan: ServicePlan, record: TraceRecord, after
             if record.get("action") != "create" or plan.before == 0:
                 plan.what = str(record.get("action"))
         case "service.update" if record.get("to"):
-            plan.update = str(record.get("message"))
+            if not is_rollback_overwritten(record.get("from"), record.get("to")):
+                plan.update = str(record.get("message"))
             plan.took = after
         case "task.state":
             where = str(record.get("slot") or record.get("assigned"))

@@ -62,8 +62,8 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
     if find_begin_failure(result) is not None:
         notes.append("`begin: converged` failed, so the scenario never began")
     for name, service in result["services"].items():
-        if service["update_state"] in _FAILED_UPDATE_STATES:
-            notes.append(f"the update of {name} {_FAILED_UPDATE_STATES[service['update_state']]}")
+        if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
+            notes.append(f"the update of {name} {failure}")
         reasons = {
             task["error"]
             for task in service["tasks"]

@@ -25,6 +25,7 @@ from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
 from simswarm.report.figure import Drawing, add_legend_notes
 from simswarm.report.sample import (
+    ALL_RUNS,
     Limit,
     Sample,
     build_censoring_notes,
@@ -314,7 +315,7 @@ def _group_rows(rows: Sequence[Row], paths: Sequence[str]) -> dict[str, list[Row
     """Group runs by the values of these paths, under labels such as `cluster.managers=3`."""
     groups: dict[str, list[Row]] = {}
     for row in rows:
-        label = ", ".join(f"{path}={row[path]}" for path in paths) or "all"
+        label = ", ".join(f"{path}={row[path]}" for path in paths) or ALL_RUNS
         groups.setdefault(label, []).append(row)
     return groups
 

@@ -27,7 +27,7 @@ from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import LeaderChange, runs_image
 from simswarm.runner.state.targets import Resolver
-from simswarm.runner.state.variables import build_variables, format_update_state
+from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
@@ -443,10 +443,14 @@ class UpdateStateChecker(EventuallyChecker):
         super().on_deadline_missed(now)
 
     def _get_update_state(self) -> tuple[str, Instant | None]:
-        """Return the state of the service's update, and when the update started."""
+        """Return the state of the service's update, and when the update started.
+
+        A rollback keeps its state here even if Swarm has overwritten it with `completed`.
+        """
         service = self.view.committed.services_by_name.get(self.check.service)
-        update = None if service is None else service.update
-        return format_update_state(update), None if update is None else update.started_at
+        if service is None or service.update is None:
+            return "", None
+        return service.update_outcome, service.update.started_at
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether an update that began after `start` has reached the expected state."""

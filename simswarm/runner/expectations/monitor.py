@@ -7,6 +7,8 @@ At the end, a verdict is replaced if a precondition of the expectation wasn't me
     its patch didn't complete           undecided, unless it has failed
     its event's command was refused     likewise, unless an expectation checks the response
     requests weren't measured           undecided, if its condition or an event's counts them
+    a split brain outdated the state    undecided, if it reads the managers' state at that time
+    a thing that it names never existed undecided, unless it has failed
 
 A run can continue past its end until the requests of all windows have completed. During that time,
 checkers observe only these requests.
@@ -26,7 +28,10 @@ from simswarm.runner.expectations.checker import (
     ExpectationResult,
     Verdict,
 )
+from simswarm.runner.expectations.checks import ReachesBoundsChecker
 from simswarm.runner.expectations.missed_requests import find_unmeasured_reason
+from simswarm.runner.expectations.stale_state import find_stale_state_reason
+from simswarm.runner.expectations.subjects import find_missing_subjects
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.cel import Condition
@@ -109,7 +114,7 @@ class ExpectationMonitor:
         return [checker.outcome() for checker in self.checkers]
 
     def describe_early_passes(self, first_fault_at: Instant | None) -> list[str]:
-        """Return a note for each expectation without `after` that passed before the first fault."""
+        """Return a note for each expectation that passed before a fault could affect it."""
         if first_fault_at is None:
             return []
         results = [
@@ -117,11 +122,20 @@ class ExpectationMonitor:
             for checker in self.checkers
             if isinstance(checker, EventuallyChecker) and checker.check.after is None
         ]
-        return [
+        notes = [
             f"line {result.line}: '{result.name}' passed before the first fault; to check the "
             "recovery, give the fault an `id`, and add `after: ID` to the expectation"
             for result in results
             if result.verdict == "pass" and result.at is not None and result.at < first_fault_at
+        ]
+        return notes + [
+            f"line {checker.expectation.line}: '{checker.name}' was already true when its check "
+            "began, perhaps before Swarm noticed a fault; `converged` measures the recovery"
+            for checker in self.checkers
+            if isinstance(checker, ReachesBoundsChecker)
+            and checker.check.seen_by == "managers"
+            and checker.measured == 0
+            and checker.start == first_fault_at
         ]
 
     def _decide_verdict(self, checker: ExpectationChecker, end: Instant) -> None:
@@ -133,10 +147,16 @@ class ExpectationMonitor:
             checker.overrule(*correction)
         elif unknown := find_unmeasured_reason(self._view, checker, self._triggers):
             checker.overrule("undecided", unknown)
+        elif stale := find_stale_state_reason(checker):
+            checker.overrule("undecided", stale)
         elif checker.verdict != "fail":
             unfinished = self._view.action_results.unfinished
             for id in filter(unfinished.__contains__, _find_referenced_events(checker.check)):
                 checker.overrule("undecided", unfinished[id])
+        if checker.verdict == "pass":
+            missing = find_missing_subjects(checker.check, self._view.committed)
+            if reason := next(missing, None):
+                checker.overrule("undecided", reason)
         self._report_verdict(checker)
 
     @cached_property

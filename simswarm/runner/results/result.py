@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import msgspec
 
 from simswarm.check.invariant import Invariant
+from simswarm.docker.update_states import format_update_state
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.runner.state.variables import format_update_state
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.assumptions import Assumption
@@ -158,6 +158,7 @@ def _serialize_service(view: ClusterView, facts: ServiceFacts, *, with_tasks: bo
         entry["completed"] = facts.completed
     if with_tasks:
         entry["update_message"] = facts.update.message if facts.update else ""
+        entry["update_outcome"] = facts.update_outcome
         entry["tasks"] = _serialize_tasks(view, facts)
     return entry
 

@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from simswarm.docker.update_states import format_update_state, is_rollback_overwritten
 from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
@@ -29,9 +30,11 @@ from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.swarm.model.objects import (
     Cluster,
+    Config,
     Network,
     Node,
     NodeState,
+    Secret,
     Service,
     Task,
     TaskState,
@@ -79,6 +82,10 @@ class ServiceFacts:
 
     These are tasks that should run but aren't running with the current spec, and tasks that should
     stop but are still active on a node that is up.
+    """
+    update_outcome: str = ""
+    """The state of the latest update, or of its rollback if Swarm has overwritten that state with
+    `completed`. Empty if the service has no update status.
     """
 
     @property
@@ -190,6 +197,14 @@ class CommittedState:
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     images: dict[str, None] = field(default_factory=dict)
     """The images that any service uses or has used."""
+    service_names: dict[str, None] = field(default_factory=dict)
+    """The names of all services so far, including removed services."""
+    secret_names: dict[str, None] = field(default_factory=dict)
+    """The names of all secrets so far."""
+    config_names: dict[str, None] = field(default_factory=dict)
+    """The names of all configs so far."""
+    labels: dict[tuple[str, str], None] = field(default_factory=dict)
+    """The key and value of each label that any node has or has had."""
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
     networks: dict[str, Network] = field(default_factory=dict)
     removed_networks: dict[str, Network] = field(default_factory=dict)
@@ -283,6 +298,10 @@ class CommittedState:
                     self.removed_networks[item.id] = self.networks.pop(item.id)
             elif type(item) is Cluster:
                 self.cluster = item
+            elif type(item) is Secret:
+                self.secret_names[item.spec.name] = None
+            elif type(item) is Config:
+                self.config_names[item.spec.name] = None
 
     def move_origin(self, delay: Duration) -> None:
         """Shift all task timestamps so that t = 0 is `delay` later."""
@@ -309,7 +328,11 @@ class CommittedState:
             facts.service = service
             for task in tasks:
                 self._update_service_counters(facts, task, 1)
+        state = format_update_state(service.update_status)
+        if not is_rollback_overwritten(facts.update_outcome, state):
+            facts.update_outcome = state
         self.services_by_name[service.spec.name] = facts
+        self.service_names[service.spec.name] = None
         self.images[service.spec.task.container.image] = None
         for text in service.spec.task.placement.constraints:
             key, _, value = split_constraint(text)
@@ -318,6 +341,7 @@ class CommittedState:
 
     def _on_node(self, node: Node, *, deleted: bool) -> None:
         self._node_ids.add(node.id)
+        self.labels.update(dict.fromkeys(node.spec.labels))
         known = self.nodes.get(node.id)
         facts = known or NodeFacts(node)
         if known is not None:

@@ -221,7 +221,7 @@ class GroundTruth:
             case "raft.snapshot" if record.t > 0:
                 self.snapshots += 1
             case "node.manager" if record.get("action") == "stop":
-                self.roles.pop(record.node, None)
+                self._on_manager_stop(record)
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
                 self.damaged_disks.pop(record.node, None)
@@ -382,6 +382,11 @@ class GroundTruth:
         leaders = self._leaders.setdefault(term, {})
         leaders[record.node] = None
         self.max_leaders_per_term = max(self.max_leaders_per_term, len(leaders))
+
+    def _on_manager_stop(self, record: TraceRecord) -> None:
+        role, term = self.roles.pop(record.node, ("", 0))
+        if role == "leader":
+            self._record_step_down(record.node, term, record.t)
 
     def _record_step_down(self, leader: str, term: int, at: Instant) -> None:
         for position, change in enumerate(self.leader_changes):

@@ -126,18 +126,19 @@ def find_named_nodes(event: Event) -> Iterator[str]:
 
 def find_selectors(event: Event) -> Iterator[Named | LabelSelector | Running]:
     """Yield the targets of an event that select nodes by a name, a label or a service."""
-    return _walk_targets(tuple(dict(event.action).values()))
+    return walk_targets(tuple(dict(event.action).values()))
 
 
-def _walk_targets(value: object) -> Iterator[Named | LabelSelector | Running]:
+def walk_targets(value: object) -> Iterator[Named | LabelSelector | Running]:
+    """Yield the names, labels and services in a target, or in nested tuples of targets."""
     match value:
         case Named() | LabelSelector() | Running():
             yield value
         case Random(_, among):
-            yield from _walk_targets(among)
+            yield from walk_targets(among)
         case tuple():
             for item in value:
-                yield from _walk_targets(item)
+                yield from walk_targets(item)
 
 
 def is_random(targets: Iterable[Target]) -> bool:

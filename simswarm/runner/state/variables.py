@@ -17,22 +17,16 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, TypeAlias
 
 from simswarm.docker.units import strip_image_digest
+from simswarm.docker.update_states import format_update_state
 from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import count_false_tombstones, describe_first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.model.image_names import normalize_image_reference
-from simswarm.swarm.model.objects import Task, TaskState, UpdateState, UpdateStatus
+from simswarm.swarm.model.objects import Task, TaskState
 
 Compute: TypeAlias = Callable[[ClusterView, Any], Any]
-
-
-def format_update_state(update: UpdateStatus | None) -> str:
-    """Return Docker's name for an update's state, or "" if there was no update."""
-    if update is None or update.state is UpdateState.UNKNOWN:
-        return ""
-    return update.state.name.lower()
 
 
 class LazyMapping(Mapping[str, Any]):

@@ -13,6 +13,7 @@ from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import Requests
+from simswarm.runner.state.split_brain import SplitBrain
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
@@ -39,6 +40,8 @@ class ClusterView:
         """Nodes, services and tasks as the managers have committed them."""
         self.truth = GroundTruth()
         """The real state of processes, containers and disks, whatever the managers know."""
+        self.split_brain = SplitBrain()
+        """The periods in which `committed` followed only one of two working Raft groups."""
         self.data = DataUse(world, self.committed, self.truth)
         """The directories in which the running containers store data."""
         self.event_times = EventTimes()

@@ -172,11 +172,11 @@ def _lint_unreachable_flows(reading: Reading, nodes: Sequence[str]) -> Iterator[
         for spec in specs:
             if flow.through and flow.via in BY_PORT and not known.by_name[spec.name].ports:
                 continue  # an error: E182
-            if obstacle := _explain_unreachable_service(flow, spec, client, may_change=may_change):
+            if obstacle := explain_unreachable_service(flow, spec, client, may_change=may_change):
                 yield problem("W216", f"'{spec.name}' {obstacle[0]}", path, obstacle[1])
 
 
-def _explain_unreachable_service(
+def explain_unreachable_service(
     flow: Flow, spec: ServiceSpec, client: ServiceSpec | None, *, may_change: bool
 ) -> tuple[str, str] | None:
     """Return the reason why a flow's requests can't reach a service, and a hint, or None.

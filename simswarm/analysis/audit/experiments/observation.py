@@ -339,7 +339,7 @@ class _Observer:
                 peak_tasks=self._most_tasks[name],
                 shortage=short[name][1] if name in short else unready.get(name, ""),
                 pending=find_pending_reason(view, name),
-                update=service.update.state.name.lower() if service.update else "",
+                update=service.update_outcome,
                 nodes=tuple(
                     sorted(c.node for c in view.truth.containers.values() if c.service == name)
                 ),

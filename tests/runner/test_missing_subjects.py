@@ -1,0 +1,54 @@
+"""An expectation doesn't pass merely because it names something that has never existed."""
+
+import pytest
+
+import simswarm
+
+SCENARIO = """simswarm: 1
+begin: converged
+cluster:
+  managers: 1
+  workers: 2
+  nodes: {w1: {labels: {disk: ssd}}}
+  existing: {secrets: [token]}
+stack:
+  services:
+    web:
+      image: "web:1"
+      secrets: [token]
+      deploy: {placement: {constraints: [node.role==manager]}}
+  secrets: {token: {external: true}}
+events:
+  - {at: 2s, docker: node update --label-rm disk w1}
+  - {at: 3s, remove: {service: web}}
+until: 6s
+"""
+
+
+def check(expectation: str):
+    (result,) = simswarm.run(f"{SCENARIO}expect: [{expectation}]\n").expectations
+    return result
+
+
+@pytest.mark.parametrize(
+    ("template", "name", "typo"),
+    [
+        ("placement: {service: NAME, never: workers}", "web", "wbe"),
+        ("spread: {service: NAME, by: node, max_difference: 1}", "web", "wbe"),
+        ("running: {service: NAME, at_most: 0}", "web", "wbe"),
+        ("running: {service: web, image: 'NAME', at_most: 0}", "web:1", "wbe:1"),
+        ("placement: {service: web, never: labels.disk==NAME}", "ssd", "sdd"),
+        ("placement: {service: web, only: labels.NAME!=ssd}", "disk", "dsik"),
+        ("exposure: {secret: NAME, only: managers}", "token", "tokne"),
+    ],
+)
+def test_a_misspelled_name_leaves_the_expectation_undecided(template, name, typo):
+    assert check(template.replace("NAME", name)).verdict == "pass"
+    result = check(template.replace("NAME", typo))
+    assert result.verdict == "undecided"
+    assert typo in result.message
+    assert "did you mean" in result.message
+
+
+def test_a_missing_service_still_fails_an_expectation_that_needs_its_tasks():
+    assert check("running: {service: wbe, at_least: 1}").verdict == "fail"
