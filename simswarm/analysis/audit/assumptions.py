@@ -5,16 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from simswarm.analysis.audit.checks.limitations import must_run_alone
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.report import RoutineAssumption
+from simswarm.analysis.audit.services.lifetime import runs_migration
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.specs import RestartCondition
 
 _MAX_NAMES = 3
 """The number of names in the summary of an assumption."""
@@ -61,9 +65,37 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
             f"without a volume, the state of {', '.join(stores)} is disposable; if not, add "
             "x-simswarm: {applications: {NAME: {state: volume}}}"
         )
+    yield from _list_lifetime_assumptions(setup)
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
+
+
+def _list_lifetime_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield the assumptions under which the services' restart and update policies are safe."""
+    for name, profile in setup.profiles.items():
+        restart = profile.restart
+        if restart.max_attempts and restart.window:
+            yield (
+                f"no task of {name} fails {restart.max_attempts + 1} times within "
+                f"{format_duration(restart.window)}; it would not be replaced, even after that "
+                "window (to remove the limit: max_attempts: 0)"
+            )
+        if (
+            restart.condition == RestartCondition.ANY
+            and runs_migration(profile.spec.task.container)
+            and setup.audit_input.is_declared_one_shot(name) is None
+        ):
+            yield (
+                f"{name} is long-running, although it looks like a migration, which Swarm would "
+                "repeat after each exit; if it should run once, set restart_policy.condition to "
+                "on-failure and list it under audit.one_shot"
+            )
+        if profile.starts_first and profile.route is None and must_run_alone(profile):
+            yield (
+                f"two tasks of {name} may run at once, as they do in each deploy with "
+                "order: start-first; if not, use stop-first"
+            )
 
 
 def _list_ineffective_exclusions(setup: Setup) -> list[str]:

@@ -332,7 +332,8 @@ class _TraitChooser:
 def _compute_label_limits(services: Sequence[ServiceSpec]) -> dict[Constraint, int]:
     """Return the maximum number of nodes that may be assigned each placement label.
 
-    Only labels that identify a host, or that pin a service to its local data, have a limit.
+    Only labels that identify a host, or that pin a service to its local data, have a limit. The
+    readers of a single writer's volume all belong on its node, so their replicas don't count.
     """
     limits: dict[Constraint, int] = {}
     for spec in services:
@@ -344,12 +345,31 @@ def _compute_label_limits(services: Sequence[ServiceSpec]) -> dict[Constraint, i
             if required.label.lower() in ("node.hostname", "node.id"):
                 limits[required] = 1
             elif replicas and (data.volumes or data.folders):
-                limits[required] = max(limits.get(required, 0), replicas)
+                count = 1 if _reads_from_single_writer(spec, required, services) else replicas
+                limits[required] = max(limits.get(required, 0), count)
     for spec in services:  # a label has no limit if one of its services needs several nodes
         if count_required_nodes(spec) > 1:
             for required in _list_label_constraints(spec):
                 limits.pop(required, None)
     return limits
+
+
+def _reads_from_single_writer(
+    reader: ServiceSpec, pin: Constraint, services: Sequence[ServiceSpec]
+) -> bool:
+    """Return True if a service only reads a local volume that one task with the same pin writes."""
+    only_read = _find_local_volumes(reader, read_only=True)
+    only_read -= _find_local_volumes(reader, read_only=False)
+    return any(
+        only_read & _find_local_volumes(writer, read_only=False)
+        for writer in services
+        if get_desired_task_count(writer.mode) == 1 and pin in _list_label_constraints(writer)
+    )
+
+
+def _find_local_volumes(spec: ServiceSpec, *, read_only: bool) -> set[str]:
+    mounts = (mount for mount in spec.task.container.mounts if mount.read_only == read_only)
+    return set(find_node_local_data(mounts).volumes)
 
 
 def _list_single_task_labels(services: Sequence[ServiceSpec]) -> list[Constraint]:

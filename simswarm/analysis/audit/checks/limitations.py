@@ -39,7 +39,7 @@ def explain_limitation(setup: Setup, finding: Finding) -> str | None:
         case "broken-release" if profile.storage.has_versioned_data:
             return None if _has_equivalent_replicas(profile) else NO_ROLLBACK
         case "single-replica" | "patching" | "deploy-loses-requests":
-            return _HOLDS_STATE if _must_run_alone(profile) else None
+            return _HOLDS_STATE if must_run_alone(profile) else None
     return None
 
 
@@ -49,7 +49,7 @@ def _has_equivalent_replicas(profile: Profile) -> bool:
     return profile.is_replicated and profile.tasks > 1 and not has_own_data
 
 
-def _must_run_alone(profile: Profile) -> bool:
+def must_run_alone(profile: Profile) -> bool:
     """Return True if a service has one task, and a second task could split or damage its state."""
     storage = profile.storage
     has_data = storage.has_data_mount or storage.is_store or storage.is_volume_missing

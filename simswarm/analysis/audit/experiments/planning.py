@@ -33,9 +33,7 @@ QUICK_SLOW_START: Duration = 10 * SECOND
 START_TIMES = (SECOND, MINUTE)
 """The alternative start-up times to test when a service's start-up time is only assumed."""
 WINDOW: Duration = 2 * MINUTE
-"""The value of `restart_policy.window` that the audit's fixes propose. Policies with a longer
-window are not tested.
-"""
+"""The longest `restart_policy.window` that the audit tests."""
 MAX_TESTED_ATTEMPTS = 50
 """The largest `restart_policy.max_attempts` for which the audit tests what happens when all restart
 attempts are used up.

@@ -10,7 +10,6 @@ from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
-from simswarm.analysis.audit.experiments.planning import WINDOW
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY
@@ -198,17 +197,19 @@ def _is_zone_failure(experiment: Experiment) -> bool:
 
 
 def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
-    policy = {}
+    policy: dict[str, str | int] = {}
     if restart.condition != RestartCondition.ANY:
         policy["condition"] = "any"
-    if restart.max_attempts and restart.window is None:
-        policy["window"] = format_duration(WINDOW)
+    tradeoff = ["the service's tasks restart once"]
+    if restart.max_attempts:
+        # An override file can't delete a key, but 0 means no limit. With a window instead, a
+        # crash loop would still use up the attempts.
+        policy["max_attempts"] = 0
+        tradeoff.append("a task that always fails is restarted forever")
     if not policy:
-        return Proposal("remove max_attempts")
+        return Proposal("remove restart_policy")
     keys: Keys = {("deploy", "restart_policy", key): value for key, value in policy.items()}
-    return Proposal(
-        f"restart_policy: {format_flow_style(policy)}", keys, ("the service's tasks restart once",)
-    )
+    return Proposal(f"restart_policy: {format_flow_style(policy)}", keys, tuple(tradeoff))
 
 
 def _advise_on_constraints(setup: Setup, profile: Profile) -> str:

@@ -8,7 +8,7 @@ from typing import Any
 
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.findings import Finding, Key
-from simswarm.analysis.audit.experiments.kinds import Experiment, Release
+from simswarm.analysis.audit.experiments.kinds import Experiment, Release, TaskExit
 from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.weakness import compute_downtime
 from simswarm.analysis.audit.fixes.changes import Changes, combine_proposals
@@ -78,6 +78,7 @@ def try_proposals(
         if not chosen:
             return FixResults({}, advice, changes)
         trial = _run_trial(runner, setup, changes.complete, changes.labels, changes.version)
+        _repeat_task_exits(runner, trial, [before[key] for key in chosen])
         withdrawn = dict(_find_proposals_to_drop(chosen, original, trial))
         if not withdrawn:
             break
@@ -113,6 +114,15 @@ def _run_trial(
 ) -> StackResults:
     changed = build_setup(setup.audit_input.with_override(keys, labels, version))
     return runner.run_all(StackResults(changed), "testing the fixes")
+
+
+def _repeat_task_exits(
+    runner: ExperimentRunner, trial: StackResults, findings: Sequence[Finding]
+) -> None:
+    """Repeat the task exits behind findings, which are not planned for a fixed policy."""
+    if trial.setup.baseline is not None:
+        exits = [item.experiment for item in findings if isinstance(item.experiment, TaskExit)]
+        runner.run(trial, (item for item in exits if item.service in trial.setup.profiles))
 
 
 def _run_override_trial(
