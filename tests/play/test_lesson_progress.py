@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from simswarm.play.lessons import Lesson, format_progress, start_lesson
+from simswarm.play.lessons import Lesson, format_progress, format_unfinished_step, start_lesson
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.shell import HOME
 from simswarm.play.terminal import Terminal, run_script
@@ -170,7 +170,11 @@ def test_a_rewind_undoes_a_step_whose_condition_was_met_after_its_command() -> N
 @pytest.mark.parametrize(
     ("script", "ending"),
     [
-        ("echo 1\n", "The lesson is incomplete: step 2 of 2 was not completed: Text 2."),
+        (
+            "echo 1\n",
+            "The lesson is incomplete: step 2 of 2 was not completed: Text 2.\n"
+            "Unmet requirement: ran: echo 2, status: success",
+        ),
         ("echo 1\necho 2\n", "The lesson is complete. Because."),
     ],
 )
@@ -185,6 +189,24 @@ def test_a_script_ends_by_naming_the_step_that_is_not_done(script: str, ending: 
 
     asyncio.run(run())
     assert notices.getvalue().rstrip().endswith(ending)
+
+
+@pytest.mark.parametrize(
+    ("line", "unmet"),
+    [
+        ("true", ["ran: echo, output: hi, status: success, node: node1", "cluster: time > 5"]),
+        ("echo hi", ["cluster: time > 5"]),
+        ("sleep 6", ["ran: echo, output: hi, status: success, node: node1"]),
+    ],
+)
+def test_an_unfinished_step_lists_only_its_unmet_requirements(line: str, unmet: list[str]) -> None:
+    async def act(student: Student) -> None:
+        await student.type("node1", line)
+        notice = format_unfinished_step(student.progress) or ""
+        assert notice.split("\nUnmet requirement: ")[1:] == unmet
+
+    done_when = {"ran": "echo", "output": "hi", "node": "node1", "cluster": "time > 5"}
+    run_lesson(build_lesson(done_when), act)
 
 
 @pytest.mark.parametrize(("target", "seconds"), [("--to 0s", 30), ("21s", 30), ("20s", 10)])

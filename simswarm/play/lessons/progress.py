@@ -12,6 +12,7 @@ from simswarm.play.program import CommandError
 from simswarm.play.prompt import Prompt
 from simswarm.play.shell import HOME
 from simswarm.runner.state.variables import build_variables
+from simswarm.scenario.grammar.cel import Condition
 from simswarm.serve.request import matches_pattern
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import ScenarioError
@@ -48,6 +49,17 @@ class LessonProgress:
         """The first step that is not done, or None at the end of the lesson."""
         return self.lesson.steps[self.done] if self.done < len(self.lesson.steps) else None
 
+    @property
+    def has_matching_command(self) -> bool:
+        """True if a command has met the current step's `ran`."""
+        return self._matched is not None
+
+    def evaluate(self, condition: Condition) -> bool:
+        """Return True if a condition on the cluster holds now."""
+        session = self._playground.session
+        variables = build_variables(session.runner.simulation.view)
+        return condition.evaluate({**variables, "time": session.now / SECOND})
+
     def update(self) -> None:
         """Mark the steps whose requirements are met as done, and undo those that were rewound."""
         if self._generation != self._playground.generation:
@@ -76,13 +88,9 @@ class LessonProgress:
             self._matched = self._matched or self._read_until_match(required.ran, required)
             if self._matched is None:
                 return None
+        if required.cluster is not None and not self.evaluate(required.cluster):
+            return None
         session = self._playground.session
-        if required.cluster is not None:
-            view = session.runner.simulation.view
-            if not required.cluster.evaluate(
-                {**build_variables(view), "time": session.now / SECOND}
-            ):
-                return None
         if self._matched is None:
             self._last_read = self._get_last_command_number()
             return session.now

@@ -38,12 +38,20 @@ def format_progress(progress: LessonProgress, since: int | None = None) -> str:
 
 
 def format_unfinished_step(progress: LessonProgress) -> str | None:
-    """Return a line that names the first step that is not done, or None if all steps are done."""
+    """Name the first unfinished step and its unmet requirements, or return None at the end."""
     step = progress.current_step
     if step is None:
         return None
     position = f"step {progress.done + 1} of {len(progress.lesson.steps)}"
-    return f"The lesson is incomplete: {position} was not completed: {step.text}"
+    lines = [f"The lesson is incomplete: {position} was not completed: {step.text}"]
+    required = step.done_when
+    if required.ran is not None and not progress.has_matching_command:
+        keys = required.model_dump(exclude={"cluster"}, exclude_none=True)
+        command = ", ".join(f"{key}: {value}" for key, value in keys.items())
+        lines.append(f"Unmet requirement: {command}")
+    if required.cluster is not None and not progress.evaluate(required.cluster):
+        lines.append(f"Unmet requirement: cluster: {required.cluster.source}")
+    return printable("\n".join(lines))
 
 
 def format_lesson_list(lessons: Sequence[Lesson]) -> str:

@@ -314,6 +314,10 @@ def _is_stack(data: Any) -> bool:
     return isinstance(data, dict) and "services" in data and "simswarm" not in data
 
 
+def _is_lesson(data: Mapping[str, Any]) -> bool:
+    return "steps" in data and "question" in data and "simswarm" not in data
+
+
 def _check_stack(
     texts: Sequence[tuple[str, str]], named: NamedFiles, settings: Settings
 ) -> list[Problem]:
@@ -377,6 +381,9 @@ class _Loader:
         if _is_stack(data):
             hint = f"write a scenario for it: simswarm init {self._read_document.file}"
             self._report_problem("E004", "this is a stack file, not a scenario", (), hint)
+        elif _is_lesson(data):
+            hint = f"check and start it with: simswarm play --lesson {self._read_document.file}"
+            self._report_problem("E004", "this is a lesson, not a scenario", (), hint)
         elif "simswarm" not in data:
             self._report_problem("E004", "the format version is missing", (), "add: simswarm: 1")
         if "x-hunt" in data and "x-digest" in data:

@@ -54,9 +54,10 @@ steps:
       ran: docker (service|stack) ps
       output: shop/web:2
     explanation: >-
-      The slots were updated one after another. An old task was stopped only once its replacement
-      was healthy, so at least three tasks ran at all times. For a while, both versions served
-      requests.
+      With `parallelism: 1`, the slots are updated one after another, so both versions serve
+      requests for a while. With `order: start-first`, an old task is stopped only once its
+      replacement is healthy, so at least three tasks run at all times. With `stop-first`, the old
+      task is stopped first, which leaves a gap in its slot.
 
   - text: >-
       Version 3 has a bug. Make its health check fail in the simulation. The warning that no service
@@ -89,8 +90,10 @@ steps:
       output: shop/web:3 .*(Failed|Complete)
       cluster: services.shop_web.update_state.startsWith('rollback')
     explanation: >-
-      Version 3 was tried in one slot only. It never became healthy, so Swarm stopped it and rolled
-      the service back. The three tasks of version 2 kept running.
+      Version 3 never became healthy, so Swarm stopped it and rolled the service back. With
+      `parallelism: 1`, it is tried in one slot only. With `order: start-first`, all three tasks of
+      version 2 keep running. With `stop-first`, that slot serves no requests until the rollback has
+      started version 2 again.
 conclusion: >-
   A rolling update replaces a few tasks at a time. It avoids downtime only if you ask for that: by
   default, Swarm stops the old task first and pauses after a failure, and without a health check it
