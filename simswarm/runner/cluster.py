@@ -505,8 +505,9 @@ class Cluster:
 
         Raises:
             InvalidSpec: The action is unknown, its settings are invalid, or it has a trigger.
-            NotFound: A named node doesn't exist. Without `may_fail=True`, also if a zone, a label
-                or `running(…)` matches no node, or if the target container isn't running.
+            NotFound: A named node doesn't exist. Without `may_fail=True`, also if `leader`, a
+                zone, a label or `running(…)` matches no node, or if the target container isn't
+                running.
         """
         for trigger in TRIGGERS:
             if trigger in action:

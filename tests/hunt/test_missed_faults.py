@@ -37,6 +37,7 @@ def scenario(*events: str, settings: str = "") -> str:
         ("{at: 0s, crash: {target: all, on: snapshot}}", "'snapshot' didn't occur"),
         ("{at: 0s, crash: {target: m2, at_effect: 90000}}", "never reached effect 90000"),
         ("{at: 0s, partition: m2, for: 0s}", "lasts 0s"),
+        ("{at: 0s, partition: {groups: [[m1], [m2]], times: 3}, for: 250ms}", "all 3 partitions"),
         ("{at: 0s, link: {from: all, to: all, loss: 0%}}", "changes nothing"),
         ("{at: 0s, link: {from: all, to: all, duplicate: 50%}}", "streams never duplicate"),
         ("{at: 0s, link: {from: all, to: all, drop: SnapshotChunk}}", "no SnapshotChunk"),

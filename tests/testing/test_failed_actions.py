@@ -3,6 +3,7 @@
 import pytest
 
 from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.swarm.base.errors import NotFound
 from simswarm.testing import SwarmMachine
 
 
@@ -14,6 +15,14 @@ def test_a_refused_command_is_raised_once_by_the_next_advance():
     with pytest.raises(CommandFailed, match=r"'demote' failed: .*last manager"):
         swarm.advance(1)
     swarm.advance(1)
+
+
+def test_a_fault_of_the_leader_is_refused_while_there_is_no_leader():
+    swarm = Cluster(3, 0)
+    swarm.crash("leader")
+    with pytest.raises(NotFound, match="'leader' matched no node"):
+        swarm.crash("leader")
+    swarm.act(crash="leader", may_fail=True)
 
 
 def test_a_refused_command_fails_the_example_of_a_machine():

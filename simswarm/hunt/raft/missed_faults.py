@@ -162,6 +162,10 @@ class FaultTracker:
     def _explain_miss(self, fault: Fault) -> str | None:
         if reason := explain_late_fault(fault, self._plan):
             return reason
+        if isinstance(fault, Partition):
+            last_start = fault.at + 2 * fault.span * (fault.times - 1)
+            if last_start >= self._plan.fault_phase:
+                return f"the fault phase ends before all {fault.times} partitions have begun"
         if fault in self._without_leader:
             return f"there was no leader at {format_duration(fault.at * MILLISECOND)}"
         if reason := _explain_harmless_fault(fault, self._plan):

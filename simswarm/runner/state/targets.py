@@ -124,15 +124,15 @@ def find_named_nodes(event: Event) -> Iterator[str]:
     return (target.name for target in find_selectors(event) if isinstance(target, Named))
 
 
-def find_selectors(event: Event) -> Iterator[Named | LabelSelector | Running]:
-    """Yield the targets of an event that select nodes by a name, a label or a service."""
+def find_selectors(event: Event) -> Iterator[Target]:
+    """Yield an event's targets that select nodes by a name, a label, a service or leadership."""
     return walk_targets(tuple(dict(event.action).values()))
 
 
-def walk_targets(value: object) -> Iterator[Named | LabelSelector | Running]:
-    """Yield the names, labels and services in a target, or in nested tuples of targets."""
+def walk_targets(value: object) -> Iterator[Target]:
+    """Yield the names, labels, services and `leader` in a target, or in nested tuples of them."""
     match value:
-        case Named() | LabelSelector() | Running():
+        case Named() | LabelSelector() | Running() | Group.LEADER:
             yield value
         case Random(_, among):
             yield from walk_targets(among)
