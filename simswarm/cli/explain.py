@@ -118,12 +118,17 @@ def _explain_request(bundle: str, number: str) -> None:
 
 def _print_explanation(explanation: Explanation) -> None:
     from simswarm.report.task_path import format_task_path
+    from simswarm.report.task_path.follower import SHORT_ID_LENGTH
 
     where = f" on {explanation.node}" if explanation.node else ""
     print_text(
         f"{explanation.name} at {explanation.at / 1e9:.1f} s: {explanation.state}{where} since "
         f"{explanation.since / 1e9:.1f} s ({explanation.error or explanation.message})"
     )
+    for other in explanation.others:
+        print_text(
+            f"  this slot also has the task {other.id[:SHORT_ID_LENGTH]}, which is {other.state}"
+        )
     print_text("", *format_task_path(explanation.path), "")
     decision = explanation.decision
     if decision is None:
@@ -143,6 +148,9 @@ def _describe_decision(explanation: Explanation, decision: Decision) -> str:
         return f"preassigned to this node, and confirmed at {explanation.decided / 1e9:.1f} s"
     if any(candidate.chosen for candidate in decision.candidates):
         return f"placed at {explanation.decided / 1e9:.1f} s: {decision.describe()}"
+    if explanation.node:
+        # The task changed between the repeated decision and its assignment, as in a rollback.
+        return f"placed at {explanation.decided / 1e9:.1f} s; just before, {decision.describe()}"
     return f"{decision.describe()}: the task stays pending"
 
 

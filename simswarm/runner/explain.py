@@ -43,6 +43,8 @@ class Explanation:
     decision: Decision | None
     """None if there is no leader, or the task isn't pending yet."""
     path: TaskPath
+    others: tuple[TaskPath, ...] = ()
+    """The slot's other tasks that haven't ended, such as a task that a rollback has kept."""
 
 
 def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
@@ -58,7 +60,8 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     """
     runner = ScenarioRunner.replay_until(scenario, at)
     trace = runner.world.trace
-    path = TaskPaths(record for record in trace if record.t <= at).find(name)
+    paths = TaskPaths(record for record in trace if record.t <= at)
+    path = paths.find(name)
     records = [record for record in trace if record.t <= at and record.get("task", None) == path.id]
     changes = [record for record in records if record.kind == "task.state"]
     last = changes[-1]
@@ -85,6 +88,11 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         decided=at if placed is None else placed.t,
         decision=decision,
         path=path,
+        others=tuple(
+            other
+            for other in paths.paths.values()
+            if other.name == path.name and other is not path and not other.has_ended
+        ),
     )
 
 

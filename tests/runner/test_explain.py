@@ -230,3 +230,18 @@ def test_plan_assumes_that_new_external_objects_exist(
     said = capsys.readouterr().out
     assert ("assumed to exist: " in said) == bool(assumed)
     assert assumed in said
+
+
+@pytest.mark.slow
+def test_a_task_that_a_rollback_replaced_names_the_task_that_still_runs() -> None:
+    scenario = load_scenario(
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nbegin: converged\nuntil: 30s\n"
+        "images: {'web:2': {exit: {after: 0s, code: 1}, healthy: never}}\n"
+        "events: [{at: 1s, update: {service: web, image: 'web:2'}}]\n"
+        "stack: {services: {web: {image: 'web:1', healthcheck: {test: [CMD, ok], interval: 1s},\n"
+        "  deploy: {update_config: {order: start-first, failure_action: rollback}}}}}\n",
+        runnable=True,
+    )
+    found = explain_task(scenario, "web.1", 30 * 10**9)
+    assert found.state != "running"
+    assert [other.state for other in found.others] == ["running"]
