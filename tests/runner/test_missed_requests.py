@@ -62,6 +62,15 @@ def test_a_verdict_holds_whatever_became_of_the_missed_requests(monkeypatch, lim
     )
 
 
+@pytest.mark.parametrize(("missed", "is_lower_bound"), [((0, 0), False), ((0, 11), True)])
+def test_a_downtime_without_measured_requests_is_a_lower_bound(monkeypatch, missed, is_lower_bound):
+    expectation = "{availability: {service: web, max_downtime: 0s}}"
+    events = "{at: 1s, update: {service: web, force: true}}"
+    (result,) = judge(monkeypatch, expectation, missed=missed, events=events).expectations
+    assert result.verdict == "fail"
+    assert (result.waited is not None) == is_lower_bound
+
+
 def test_a_flow_that_was_never_sent_passes_no_limit(monkeypatch):
     expectation = "{availability: {service: web, failed_requests: 1000}}"
     run = judge(monkeypatch, expectation, missed=(0, 11))

@@ -310,8 +310,8 @@ class AvailabilityChecker(AlwaysChecker):
     def outcome(self) -> ExpectationResult:
         """Return the result, with a lower bound if the measured time is unknown.
 
-        The bound is the downtime so far if it hasn't ended, or the clients' timeout for a
-        percentile that falls on a failed request.
+        The bound is the measured downtime if it hasn't ended or unmeasured requests could extend
+        it, or the clients' timeout for a percentile that falls on a failed request.
         """
         outcome = super().outcome()
         if self._is_down_at_end and isinstance(self.measured, float):
@@ -319,6 +319,9 @@ class AvailabilityChecker(AlwaysChecker):
                 outcome = replace(outcome, message=f"{outcome.message}; still down at the end")
             if self.check.measures_downtime:
                 return replace(outcome, waited=self.measured)
+        if self.verdict == "fail" and isinstance(self.measured, float) and self._may_be_longer():
+            message = f"{outcome.message}; unmeasured requests may have failed for longer"
+            return replace(outcome, message=message, waited=self.measured)
         if self.verdict == "undecided" or self.measured is not None or not self._latencies:
             return outcome
         if self.partial or self.is_overruled:
@@ -326,6 +329,21 @@ class AvailabilityChecker(AlwaysChecker):
         return replace(
             outcome, waited=max(flow.flow.timeout for flow in self._evaluated_flows) / 1e9
         )
+
+    def _may_be_longer(self) -> bool:
+        """Return True if the measured downtime would be longer had unmeasured requests failed."""
+        if not self.check.measures_downtime:
+            return False
+        flows, period = self._evaluated_flows, self._period
+        longest = max([self._downtime.longest, *(flow.failures.longest for flow in flows)])
+        for flow in flows:
+            if flow.log.missed(period):
+                log, interval = flow.log.build_worst_case_log(), flow.flow.rate.interval
+                series = FailureSeries(log, interval, self.check.max_downtime)
+                series.read(period, is_final=True)
+                if series.longest > longest + interval:
+                    return True
+        return False
 
     def _has_capacity_limit(self) -> bool:
         """Return True if any service that handles the requests has a `capacity` limit."""
