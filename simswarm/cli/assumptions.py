@@ -5,7 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simswarm.scenario.assumptions import ARP_CACHE, MEMORY_LEAK, Assumption, merge_assumption_lines
+from simswarm.scenario.assumptions import (
+    ARP_CACHE,
+    DEFAULT_NETWORK_KEY,
+    MEMORY_LEAK,
+    Assumption,
+    merge_assumption_lines,
+)
 from simswarm.swarm.base.words import plural
 
 MAX_SHORT_LENGTH = 88
@@ -78,6 +84,8 @@ def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
             optimistic.append("a shared ARP cache (optimistic)")
         elif key == MEMORY_LEAK:
             optimistic.append("the run ends before a memory leak causes a kill (optimistic)")
+        elif key == DEFAULT_NETWORK_KEY:
+            optimistic.append("no default network (tasks stop 2 s sooner)")
         elif key in _CLUSTER_SIZE:
             phrase = _CLUSTER_SIZE[key].format(value)
             sizes.append(re.sub(r"^(1 \w+)s\b", r"\1", phrase))  # "1 worker", not "1 workers"

@@ -145,6 +145,9 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         raise InvalidUsage(f"--by {by}: {varied}")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band requires --by; {varied}")
+    if metric is None and len(table.measures) > 1:
+        others = ", ".join(f"'{other}'" for other in table.measures[1:])
+        print_status(f"plotting the metric '{name}'; use --metric to choose another: {others}")
     paths = [by] if by and kind == "ecdf" else table.grid
     samples = table.samples(name, paths)
     for label, sample in samples.items():

@@ -56,6 +56,7 @@ from simswarm.runner.results.assumptions import (
     compute_usage,
     select_relevant_assumptions,
 )
+from simswarm.runner.results.default_network import find_default_network_assumptions
 from simswarm.runner.results.leaks import find_leak_assumptions, format_leak_notes
 from simswarm.runner.results.result import (
     MODEL_VERSION,
@@ -633,6 +634,7 @@ class ScenarioRunner:
         """Return the assumptions that the run has used so far."""
         return [
             *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
+            *find_default_network_assumptions(self.scenario, self.simulation.view),
             *find_leak_assumptions(self.world),
         ]
 

@@ -50,3 +50,13 @@ def test_a_plot_says_that_notes_are_missing_if_the_journal_is_damaged(sweep, cap
     run(["plot", str(sweep)])
     assert "journal can't be read" in capsys.readouterr().err
     assert (sweep / "converged-ecdf.svg").exists()
+
+
+def test_a_plot_names_the_metric_that_it_chose_and_the_others(sweep, capsys):
+    (sweep / "runs.csv").write_text(
+        "cell,seed,verdict,drain,drain.waited,update,update.waited\n0,1,pass,8.0,,60.0,\n"
+    )
+    run(["plot", str(sweep)])
+    assert "metric 'drain'; use --metric to choose another: 'update'" in capsys.readouterr().err
+    run(["plot", str(sweep), "--metric=update"])
+    assert "--metric" not in capsys.readouterr().err

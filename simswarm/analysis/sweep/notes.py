@@ -57,10 +57,16 @@ def format_unused_setting_warnings(
 
 
 def describe_run(result: Mapping[str, Any]) -> list[str]:
-    """Return notes on a run's failed start, failed updates and unschedulable tasks."""
+    """Return notes on a failed start, interrupted convergence, failed updates and stuck tasks."""
     notes = []
     if find_begin_failure(result) is not None:
         notes.append("`begin: converged` failed, so the scenario never began")
+    notes += [
+        f"the time of '{expectation['name']}' skips an earlier convergence, "
+        "whose `stable` period was interrupted"
+        for expectation in result["expectations"]
+        if expectation.get("interrupted")
+    ]
     for name, service in result["services"].items():
         if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
             notes.append(f"the update of {name} {failure}")

@@ -67,6 +67,8 @@ class ExpectationResult(Value, frozen=True):
     """True if the run ended early, so `measured` and `margin` cover only part of the window."""
     cause: str = ""
     """The kind of failure, if the expectation can fail in several ways. Shrinking preserves it."""
+    interrupted: bool = False
+    """True if a stable period ended too soon to count, so `measured` refers to a later one."""
 
 
 class ExpectationChecker:
@@ -192,6 +194,10 @@ class ExpectationChecker:
             partial=self.partial,
             cause="overruled" if self.is_overruled else self.cause,
         )
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result for reports, which may explain more than the one in the trace."""
+        return self.outcome()
 
 
 class EventuallyChecker(ExpectationChecker):

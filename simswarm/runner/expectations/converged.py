@@ -133,6 +133,19 @@ class StabilityTracker:
             parts.append("a node that can reach the leader is not ready yet")
         return ", ".join(parts) or "not stable for the entire monitoring period"
 
+    def describe_outdated_tasks(self) -> list[str]:
+        """Return a remark for each service whose count of tasks omits some that are running."""
+        remarks = []
+        for service in self._get_selected_services() or ():
+            running, current = self._view.count_running_containers(service), service.up_to_date
+            shows_count = self._describe_service(service).endswith(f" {current}/{service.desired}")
+            if shows_count and current < running:
+                remarks.append(
+                    f"{service.name} has {running} running, but only {current} with the current "
+                    "spec and not being stopped"
+                )
+        return remarks
+
     def _describe_service(self, service: ServiceFacts) -> str:
         if service.updating:
             return f"{service.name} is being updated"
@@ -172,6 +185,9 @@ class ConvergedChecker(EventuallyChecker):
         self.stable_for = self._span.monitor
         self._interrupted_period = ""
         """The description of the first stable period that began in time, but was too short."""
+        self._is_interrupted = False
+        """True if any stable period was too short, even one that began after the deadline."""
+        self._remarks: list[str] = []
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
@@ -181,7 +197,7 @@ class ConvergedChecker(EventuallyChecker):
         since = self._span.since
         self._span.observe(now)
         self.stable_for = self._span.monitor
-        if since is not None and self._span.since is None and self.verdict is None:
+        if since is not None and self._span.since is None and self.measured is None:
             self._note_interrupted_period(since, now)
         if self.verdict != "undecided":
             super().observe(now)
@@ -189,7 +205,10 @@ class ConvergedChecker(EventuallyChecker):
     def _note_interrupted_period(self, since: Instant, now: Instant) -> None:
         # A period that began earlier only shows that the awaited event hadn't taken effect yet.
         began_after_start = self.start is not None and since > self.start
-        if began_after_start and 0 < now - since < self.stable_for and not self._interrupted_period:
+        if not (began_after_start and 0 < now - since < self.stable_for):
+            return
+        self._is_interrupted = True
+        if self.verdict is None and not self._interrupted_period:
             self._interrupted_period = (
                 f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "
                 f"of the {format_duration_limit(self.stable_for)} of `stable`"
@@ -201,6 +220,13 @@ class ConvergedChecker(EventuallyChecker):
         if self.verdict == "fail" and self._interrupted_period and not self.is_overruled:
             return replace(outcome, message=f"{outcome.message}; {self._interrupted_period}")
         return outcome
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with remarks on the task counts in a failure's message."""
+        outcome = replace(self.outcome(), interrupted=self._is_interrupted)
+        if self.is_overruled:
+            return outcome
+        return replace(outcome, message="; ".join([outcome.message, *self._remarks]))
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the services' convergence time, once the monitoring period has passed."""
@@ -246,6 +272,7 @@ class ConvergedChecker(EventuallyChecker):
         if self.check.service is None and not self.view.committed.services_by_name:
             self.decide("undecided", now, "there is no service that could converge")
         else:
+            self._remarks = self._span.describe_outdated_tasks()
             super().on_deadline_missed(now)
 
     def describe_failure(self) -> str:

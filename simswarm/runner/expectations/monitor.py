@@ -104,7 +104,7 @@ class ExpectationMonitor:
             self.end(end := now)
         while self._waiting:
             self._decide_verdict(self._waiting.pop(0), end)
-        return [checker.outcome() for checker in self.checkers]
+        return [checker.final_outcome() for checker in self.checkers]
 
     def abandon(self, reason: str) -> list[ExpectationResult]:
         """Leave all expectations undecided, because the scenario never began."""

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.assumptions import ARP_CACHE, Assumption
+from simswarm.scenario.assumptions import ARP_CACHE, DEFAULT_NETWORK_KEY, Assumption
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
@@ -278,6 +278,8 @@ def select_relevant_assumptions(
         )
         if field in IMAGE_ASSUMPTIONS
     }
+    if not is_about_tasks:
+        idle.add(DEFAULT_NETWORK_KEY)
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [

@@ -61,7 +61,7 @@ def compute_overall_verdict(
 
 
 def serialize_expectation(outcome: ExpectationResult) -> Json:
-    """Return an expectation's result as JSON; omit `seen_by`, `waited` and `partial` if unset."""
+    """Return an expectation's result as JSON; omit the optional fields that are unset."""
     entry: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
     del entry["cause"]  # The message describes it.
     if not outcome.seen_by:
@@ -70,6 +70,8 @@ def serialize_expectation(outcome: ExpectationResult) -> Json:
         del entry["waited"]
     if not outcome.partial:
         del entry["partial"]
+    if not outcome.interrupted:
+        del entry["interrupted"]
     return entry
 
 
