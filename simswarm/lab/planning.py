@@ -68,7 +68,8 @@ class PlanOptions(NamedTuple):
     """The node's longest election timeout, in milliseconds."""
     stable_leader: bool = False
     """True if the leader must not be disrupted by isolated members that keep starting elections.
-    Raft needs PreVote or CheckQuorum for that.
+    Some plans also leave a member, possibly the leader, able to send but not to receive. Raft
+    needs both PreVote and CheckQuorum to pass.
     """
     assumes: Assumes = Assumes()
     clients: Clients = Clients()

@@ -342,6 +342,10 @@ class LabTrial(Trial):
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, invariant="", message="")
         if missed := _describe_missed_faults(self.plan, outcome):
             outcome = dataclasses.replace(outcome, message=missed)
+        if outcome.verdict == NOT_RECOVERABLE:
+            reason = f"too few disks remain for a quorum (lost: {', '.join(self.nemesis.lost)})"
+            message = f"{reason}; {missed}" if missed else reason
+            outcome = dataclasses.replace(outcome, message=message)
         if self.group is None:
             return outcome
         name = self.group.changed_variable

@@ -134,7 +134,9 @@ def hunt(
             Default: 400, or 4000 for `maelstrom`. Deadlines and request rates scale with it.
         assumes: The fault model: the faults that the node must tolerate.
         clients: The workload: the operations that the node supports, and their number.
-        stable_leader: If True, isolated members that start elections must not depose the leader.
+        stable_leader: If True, isolated members that start elections must not depose the leader,
+            and a leader that can send but not receive must be replaced. Raft needs both PreVote
+            and CheckQuorum for that.
         promises: `all`, or `safety` if the cluster needn't recover from faults.
         ignore: The names of invariants that should not be checked.
         keep_going: If True, continue after a violation, and return one finding per kind.

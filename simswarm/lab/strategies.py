@@ -39,7 +39,9 @@ def plans(
         members: The cluster size.
         profile: The main kind of faults, as for `hunt`.
         max_election_timeout: The node's longest election timeout, in milliseconds.
-        stable_leader: If True, isolated members that start elections must not depose the leader.
+        stable_leader: If True, isolated members that start elections must not depose the leader,
+            and a leader that can send but not receive must be replaced. Raft needs both PreVote
+            and CheckQuorum for that.
         assumes: The fault model. By default, all kinds of faults are generated.
         clients: The client workload. By default, clients use all operations.
     """

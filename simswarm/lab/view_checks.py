@@ -25,7 +25,7 @@ from simswarm.hunt.raft.watchdog import MAX_PENDING
 from simswarm.lab.adapter import Adapter
 from simswarm.lab.hosting import Group
 from simswarm.lab.vocabulary import View
-from simswarm.swarm.base.effects import Effect, Input, Send, Write, WriteMode
+from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, WriteMode
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host
@@ -47,6 +47,10 @@ class ViewChecker:
         """Members that showed no view after their last step."""
         self._restarted: set[str] = set()
         """Members that have shown no view since their restart."""
+        self._writers: set[str] = set()
+        """Members that have written to their disks."""
+        self._maybe_stale: set[str] = set()
+        """Members that may have stored entries since their view last changed."""
         self._has_gaps = False
         """True if a member may have committed entries that no view has shown."""
         self._after_gap: set[str] = set()
@@ -69,6 +73,9 @@ class ViewChecker:
         if self._last_views.get(host.name, EMPTY_VIEW) is not EMPTY_VIEW:
             self._restarted.add(host.name)
         self._after_gap.discard(host.name)
+        self._maybe_stale.discard(host.name)
+        if any(type(effect) is Write for effect in effects):
+            self._writers.add(host.name)
         self._last_views[host.name] = EMPTY_VIEW
         self._safety.on_boot(host.name, ())
         self._check_view(host)
@@ -81,6 +88,11 @@ class ViewChecker:
             raise InvariantViolated(ENDLESS, f"{message}; look for a flood of messages or timers")
         if self.periodic_callback and steps % STEPS_PER_CALL == 0:
             self.periodic_callback()
+        if any(type(effect) is Write for effect in effects):
+            self._writers.add(host.name)
+            self._maybe_stale.add(host.name)
+        elif type(given) is Deliver and host.name not in self._writers:
+            self._maybe_stale.add(host.name)  # it may keep its log only in memory
         self._check_view(host)
 
     def on_record(self, record: TraceRecord) -> None:
@@ -123,8 +135,10 @@ class ViewChecker:
         if view.committed < before.committed:
             message = f"{name}'s commit index decreased from {before.committed} to {view.committed}"
             self._raise_violation("terms and commits never decrease", message)
-        safety = self._safety
+        safety, highest_commit = self._safety, self._safety.committed
         view = self._last_views[name] = view._replace(log=list(view.log))
+        if name in self._maybe_stale and view != before:
+            self._maybe_stale.remove(name)
         if view.first > before.first and _is_leader_in_both_views(before, view):
             # it may have committed entries and compacted them in one step
             last = before.first + len(before.log) - 1
@@ -136,6 +150,8 @@ class ViewChecker:
             self._report_log_change(name, before, view)
         safety.check_commit_and_leadership(name, view.committed, view.term, leads=view.leads)
         self._check_commit_term(name, before, view)
+        if safety.committed > highest_commit:
+            self._check_commit_has_majority(name)
         if name in self._restarted:
             self._restarted.remove(name)
             self._check_majority_has_committed_entries(f"{name} has restarted from its disk")
@@ -188,15 +204,33 @@ class ViewChecker:
                     "(figure 8)",
                 )
 
+    def _find_possible_holders(self, unknown: Collection[str]) -> list[str]:
+        """Return the members that have all committed entries, or whose logs are `unknown`.
+
+        A member that is down counts with its last view.
+        """
+        safety = self._safety
+        return [
+            name
+            for name in self._last_views
+            if name in unknown or safety.has_committed_prefix(name, safety.committed)
+        ]
+
+    def _check_commit_has_majority(self, name: str) -> None:
+        """Check that a majority may have the entry that a member is the first to commit."""
+        # A program may acknowledge an entry before it reports the view that contains it.
+        unknown = self._hidden | self._after_gap | self._maybe_stale
+        holders, members = self._find_possible_holders(unknown), len(self._last_views)
+        if 2 * len(holders) <= members:
+            bound = "only" if holders == self._find_possible_holders(()) else "at most"
+            message = f"{name} committed entry {self._safety.committed} while {bound} "
+            message += f"{len(holders)} of {members} members stored it"
+            self._raise_violation("committed entries are durable", message)
+
     def _check_majority_has_committed_entries(self, cause: str) -> None:
         """Check that a majority still has all committed entries."""
         index = self._safety.committed
-        unknown = self._hidden | self._after_gap
-        holders = [
-            name
-            for name in self._last_views
-            if name in unknown or self._safety.has_committed_prefix(name, index)
-        ]
+        holders = self._find_possible_holders(self._hidden | self._after_gap)
         if 2 * len(holders) <= len(self._last_views):
             left = f"only on {', '.join(holders)}" if holders else "on no member"
             message = f"{cause}, and the committed entry {index} is now stored {left}"

@@ -251,7 +251,8 @@ def test_views_are_checked_against_rafts_safety_properties(invariant, first, sec
 def test_a_leader_may_commit_and_compact_in_one_step(committed, gaps):
     whole = lab.View(1, True, [(1, "a"), (1, "b")], 0)
     compacted = lab.View(1, True, [], committed, first=committed + 1)
-    outcome = lab.run_plan(views(("m1", [whole, compacted]), ("m2", [FOLLOWER])), CALM)
+    follower = whole._replace(leads=False)
+    outcome = lab.run_plan(views(("m1", [whole, compacted]), ("m2", [follower])), CALM)
     assert (outcome.invariant, outcome.counters["logs after a gap"]) == ("progress", gaps)
 
 
