@@ -155,10 +155,12 @@ def _find_default(report: Report, entry: Entry) -> Default | None:
     update = profile.spec.update or UpdateConfig()
     match finding.check:
         case "broken-release" if update.failure_action == FailureAction.PAUSE:
-            return "update"
+            # The default is to blame only if a rollback would be the fix.
+            is_explicit = profile.stops_all_tasks_at_once and profile.storage.has_versioned_data
+            return None if is_explicit else "update"
         case "deploy-loses-requests":
             is_configured = profile.starts_first and profile.has_health_check
-            return None if is_configured else "update"
+            return None if is_configured or profile.stops_all_tasks_at_once else "update"
         case "single-replica" | "patching" if finding.severity == "blip":
             return "replicas" if profile.tasks == 1 else None
     return None

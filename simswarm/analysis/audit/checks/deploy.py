@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
+from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.checks.upgrades import (
     VersionChange,
     build_refusing_image,
@@ -130,7 +131,7 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
     if not change.after.nodes:
         keys, advice = CONSTRAINTS_KEY, "label a node before the deploy, or correct the constraint"
     elif change.after.starts_first and fits:
-        keys, advice = UPDATE_KEY, "use order: stop-first, or leave capacity for one more task"
+        keys, advice = UPDATE_KEY, advise_on_stuck_update(change.after)
     else:
         keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"
     weakness = Weakness(

@@ -45,7 +45,10 @@ def explain_limitation(setup: Setup, finding: Finding) -> str | None:
 
 def _has_equivalent_replicas(profile: Profile) -> bool:
     """Return True if other replicas can serve while a failed update is paused."""
-    has_own_data = profile.storage.is_store or bool(profile.quorum)
+    storage = profile.storage
+    is_shared = not (storage.local or storage.is_volume_missing or storage.is_exclusive)
+    shares_plain_files = storage.data.image.holds == "files" and is_shared
+    has_own_data = (storage.is_store and not shares_plain_files) or bool(profile.quorum)
     return profile.is_replicated and profile.tasks > 1 and not has_own_data
 
 

@@ -19,6 +19,7 @@ from simswarm.analysis.audit.experiments.weakness import (
     format_seconds,
 )
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.specs import UpdateConfig
@@ -78,6 +79,14 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
     return Weakness("deploy-loses-requests", message, cause, UPDATE_KEY, seconds, assumptions)
 
 
+def advise_on_stuck_update(profile: Profile) -> str:
+    """Return advice for a service whose new task can't be scheduled next to the old one."""
+    if not profile.is_replicated and host_ports(profile.spec):
+        # A global task is replaced on its own node, where no capacity frees the port.
+        return "use order: stop-first"
+    return "use order: stop-first, or leave capacity for one more task"
+
+
 def _report_restart_of_all_members(profile: Profile, effect: Effect) -> Weakness:
     return Weakness(
         "quorum",
@@ -114,6 +123,8 @@ def _explain_broken_release(profile: Profile, effect: Effect) -> str:
             return f'the update monitors each new task for only {period}, and then "completes"'
         case "completed":
             return 'the update continues although its tasks fail, and "completes"'
+        case "paused" if profile.stops_all_tasks_at_once:
+            return _explain_parallelism(profile)
         case "paused":
             return "the update pauses, and leaves the broken tasks in place"
         case "rollback_completed":
@@ -121,7 +132,14 @@ def _explain_broken_release(profile: Profile, effect: Effect) -> str:
     return f"the update ends in state {effect.update}"
 
 
+def _explain_parallelism(profile: Profile) -> str:
+    update = profile.spec.update or UpdateConfig()
+    return f"with parallelism: {update.parallelism}, the update stops all tasks at once"
+
+
 def _explain_failed_requests(profile: Profile, effect: Effect) -> str:
+    if profile.stops_all_tasks_at_once:
+        return _explain_parallelism(profile)
     if effect.down and (profile.tasks == 1 or profile.has_health_check):
         return "the old task stops before the new one listens"
     if not profile.has_health_check:

@@ -9,6 +9,7 @@ from simswarm.analysis.audit.checks.doubtful_pins import list_services_pinned_by
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
+from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -39,7 +40,6 @@ _ADVICE = {
     "never-starts": "change the service or the cluster to remove this cause",
     "quorum": "move each quorum member's data to a separate node, then pin the member there",
     "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
-    "update-stuck": "use order: stop-first, or leave capacity for one more task",
 }
 _ROOM_ADVICE = {
     "insufficient resources": "lower the service's reservations",
@@ -91,6 +91,8 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
         case "no-room", _:
             options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
             return ", or ".join(["add an eligible node", *options])
+        case "update-stuck", _:
+            return advise_on_stuck_update(setup.profiles[finding.service or ""])
     return _ADVICE.get(finding.check)
 
 

@@ -93,6 +93,12 @@ def _build_update_settings(
                 set_update_key("failure_action", "rollback")
         elif update.failure_action == FailureAction.CONTINUE:
             set_update_key("failure_action", "pause")
+        is_checked = profile.has_health_check or HEALTH_TEST_KEY in keys
+        # Without a health check, the update moves on before the first broken task has failed.
+        needs_delay = profile.storage.has_versioned_data and profile.tasks > 1 and not is_checked
+        if needs_delay and update.delay < 2 * BROKEN_RELEASE_LIFETIME:
+            set_update_key("delay", format_duration(2 * BROKEN_RELEASE_LIFETIME))
+            tradeoff.append("a deploy takes longer")
         if (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
         if update.max_failure_ratio * profile.tasks >= 1:

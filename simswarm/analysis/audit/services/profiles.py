@@ -113,6 +113,14 @@ class Profile:
         return self.spec.update is not None and self.spec.update.order == UpdateOrder.START_FIRST
 
     @property
+    def stops_all_tasks_at_once(self) -> bool:
+        """True if an explicit `parallelism` makes an update stop all of several tasks together."""
+        update = self.spec.update
+        if update is None or self.starts_first or self.tasks < 2:
+            return False
+        return not 0 < update.parallelism < self.tasks
+
+    @property
     def restart(self) -> RestartPolicy:
         """The service's restart policy, or the default policy."""
         return self.spec.task.restart or RestartPolicy()
