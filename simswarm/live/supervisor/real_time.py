@@ -65,6 +65,10 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
+_CONCLUSIONS = ("expect", "traffic.state")
+"""The kinds of record that are derived from the trace, and so belong at the observed time. If they
+were scheduled like other records, those from the end of a run would be lost.
+"""
 
 
 class _PendingNodeBoot(NamedTuple):
@@ -337,6 +341,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
 
     def observe(self, node: str, kind: str, **fields: Field) -> None:
         """Add a trace record, timestamped with the machine's current time."""
+        if kind in _CONCLUSIONS:
+            self._recorder.record(node, kind, tuple(fields.items()))
+            return
         # A command has ended when its response came, and the observed time may be seconds behind.
         at = self.now if kind == "call" else time.monotonic_ns()
         self.add_entry(node, Observed(at, kind, tuple(fields.items())))
