@@ -67,6 +67,8 @@ def count_requests(bundle: Bundle) -> int:
     """Return the number of requests in a run, and refuse a run that has none."""
     with translate_bundle_errors(bundle):
         sent: int = sum(flow["requests"] for flow in bundle.result.get("traffic", ()))
+    if not sent and bundle.result.get("traffic"):
+        raise InvalidUsage("this run ended before it sent any request")
     if not sent:
         raise InvalidUsage("this run has no requests; add `traffic` to the scenario")
     return sent

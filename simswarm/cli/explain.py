@@ -125,6 +125,8 @@ def _print_explanation(explanation: Explanation) -> None:
         f"{explanation.name} at {explanation.at / 1e9:.1f} s: {explanation.state}{where} since "
         f"{explanation.since / 1e9:.1f} s ({explanation.error or explanation.message})"
     )
+    if explanation.is_container_gone:
+        print_text("  that is the managers' view; the container is gone")
     for other in explanation.others:
         print_text(
             f"  this slot also has the task {other.id[:SHORT_ID_LENGTH]}, which is {other.state}"

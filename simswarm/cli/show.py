@@ -48,6 +48,9 @@ def print_header(scenario: Scenario, seed: int, *, predict: bool = False) -> Non
     if cluster.names is not None:
         size = plural(len(cluster.names), "machine")
     network = (scenario.hunt or {}).get("network", cluster.network.profile)
+    custom = [name for name, value in cluster.network if name != "profile" and value is not None]
+    if custom and scenario.hunt is None:
+        network += f" with custom {', '.join(custom)}"
     parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
     if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):
         parts.append(f"with {mutant} planted")

@@ -43,6 +43,8 @@ class Explanation:
     decision: Decision | None
     """None if there is no leader, or the task isn't pending yet."""
     path: TaskPath
+    is_container_gone: bool = False
+    """True if the managers believe that the task runs, although its container doesn't."""
     others: tuple[TaskPath, ...] = ()
     """The slot's other tasks that haven't ended, such as a task that a rollback has kept."""
 
@@ -75,19 +77,21 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
     latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
+    node, containers = str(last.get("assigned") or ""), runner.simulation.view.truth.containers
     return Explanation(
         name=name,
         id=path.id,
         at=at,
         state=str(last.get("to")),
         desired=str(last.get("desired")),
-        node=str(last.get("assigned") or ""),
+        node=node,
         message=str(latest.get("message")),
         error=f"waits for volume {awaits[-1]}" if waits else str(latest.get("error")),
         since=entered.t,
         decided=at if placed is None else placed.t,
         decision=decision,
         path=path,
+        is_container_gone=last.get("to") == "running" and (node, path.id) not in containers,
         others=tuple(
             other
             for other in paths.paths.values()

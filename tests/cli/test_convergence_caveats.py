@@ -65,3 +65,9 @@ def test_a_sweep_notes_an_interrupted_stable_period(run):
     [note] = describe_run(run(LONG_MONITOR).result)
     assert "was interrupted" in note
     assert describe_run(run({}).result) == []
+
+
+def test_the_moment_after_an_election_is_no_interrupted_stable_period(run):
+    crash = {"id": "drain", "at": "5s", "crash": "leader"}
+    finished = run({"cluster.managers": 3, "cluster.network.latency": "10ms", "events": [crash]})
+    assert describe_run(finished.result) == []

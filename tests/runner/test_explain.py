@@ -245,3 +245,15 @@ def test_a_task_that_a_rollback_replaced_names_the_task_that_still_runs() -> Non
     found = explain_task(scenario, "web.1", 30 * 10**9)
     assert found.state != "running"
     assert [other.state for other in found.others] == ["running"]
+
+
+@pytest.mark.parametrize(("seconds", "is_gone"), [(1, False), (3, True)])
+def test_a_running_task_on_a_crashed_node_is_marked_as_gone(seconds: int, is_gone: bool) -> None:
+    scenario = load_scenario(
+        "simswarm: 1\ncluster: {managers: 1, workers: 1}\nbegin: converged\nuntil: 5s\n"
+        "stack: {services: {web: {image: 'web:1', deploy: {mode: global}}}}\n"
+        "events: [{at: 2s, crash: w1}]\n",
+        runnable=True,
+    )
+    found = explain_task(scenario, "web.w1", seconds * 10**9)
+    assert (found.state, found.is_container_gone) == ("running", is_gone)

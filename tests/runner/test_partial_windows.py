@@ -125,3 +125,25 @@ def test_a_sweep_keeps_partial_values_out_of_its_quantiles():
         0,
         rows[1]["availability"],
     )
+
+
+def test_a_window_that_begins_after_the_run_says_so():
+    scenario = (
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 2s\n"
+        "expect: [{always: time > 0, during: 5s..end}]\n"
+    )
+    (result,) = simswarm.run(scenario).expectations
+    assert result.verdict == "undecided"
+    assert "before the window began, at 5.0 s" in result.message
+
+
+def test_a_shortfall_that_deepens_later_names_its_beginning():
+    scenario = (
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nbegin: converged\nuntil: 15s\n"
+        "stack: {services: {web: {image: 'web:1', deploy: {replicas: 3}}}}\n"
+        "events: [{at: 1s, scale: {web: 2}}, {at: 10s, scale: {web: 1}}]\n"
+        "expect: [running: {service: web, at_least: 3, during: 0s..end}]\n"
+    )
+    (result,) = simswarm.run(scenario).expectations
+    assert "1 at 11." in result.message
+    assert "all violations from 2." in result.message

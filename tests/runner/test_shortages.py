@@ -73,3 +73,8 @@ def test_a_service_that_is_short_of_tasks_gets_a_note_with_the_reason(service, e
 )
 def test_a_service_that_has_its_tasks_gets_no_note(service, event, image):
     assert notes(service, event, image) == []
+
+
+def test_a_global_job_that_misses_a_new_node_does_not_blame_constraints():
+    (note,) = notes("deploy: {mode: global-job}", "{at: 15s, join: w2}", "{exit: {after: 1s}}")
+    assert note.endswith("Swarm doesn't run a global job on a node that becomes eligible later")

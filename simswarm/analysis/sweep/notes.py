@@ -23,6 +23,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import split_path
 from simswarm.swarm.base.words import plural
 
+_BEGIN_FAILED = "`begin: converged` failed"
 _FAILED_UPDATE_STATES = {
     "paused": "was paused",
     "rollback_started": "was being rolled back",
@@ -60,7 +61,7 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
     """Return notes on a failed start, interrupted convergence, failed updates and stuck tasks."""
     notes = []
     if find_begin_failure(result) is not None:
-        notes.append("`begin: converged` failed, so the scenario never began")
+        notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
     notes += [
         f"the time of '{expectation['name']}' skips an earlier convergence, "
         "whose `stable` period was interrupted"
@@ -85,7 +86,7 @@ def find_begin_failure(result: Mapping[str, Any]) -> str | None:
     """Return the reason why a run's `begin: converged` failed, or None if it didn't fail."""
     for expectation in result["expectations"]:
         if expectation["kind"] == "begin" and expectation["verdict"] != "pass":
-            return f"`begin: converged` failed: {expectation['message']}"
+            return f"{_BEGIN_FAILED}: {expectation['message']}"
     return None
 
 
@@ -107,6 +108,16 @@ def read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:
                 case {"notes": _}:
                     raise ValueError("a line has invalid notes")
     return notes_by_run
+
+
+def summarize_unmet_premises(rows: Iterable[Row]) -> list[str]:
+    """Return a note if the times of some runs were measured although an event didn't happen."""
+    errors = [str(row["error"]) for row in rows if row.get("error")]
+    errors = [error for error in errors if not error.startswith(_BEGIN_FAILED)]
+    if not errors:
+        return []
+    name, _, _ = errors[0].partition(":")
+    return [f"{plural(len(errors), 'run')} didn't go as written ({name}); see `error` in runs.csv"]
 
 
 def summarize_notes(rows: Iterable[Row]) -> list[str]:

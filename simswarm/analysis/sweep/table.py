@@ -20,7 +20,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from simswarm.analysis.sweep.axes import Axis, build_axis
-from simswarm.analysis.sweep.notes import summarize_notes
+from simswarm.analysis.sweep.notes import summarize_notes, summarize_unmet_premises
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
 from simswarm.report.figure import Drawing, add_legend_notes
@@ -240,7 +240,8 @@ class Table:
                 pooled.append(f"{path} ({', '.join(values)})")
         notes = [f"each curve is pooled over {' and '.join(pooled)}"] if pooled else []
         for label, rows in _group_rows(self._rows, self.grid).items():
-            notes += [f"{label}: {note}" if self.grid else note for note in summarize_notes(rows)]
+            own = [*summarize_unmet_premises(rows), *summarize_notes(rows)]
+            notes += [f"{label}: {note}" if self.grid else note for note in own]
         return notes
 
     # ── figures and text ─────────────────────────────────────────────────────────────────────

@@ -394,9 +394,7 @@ class AlwaysChecker(ExpectationChecker):
         self.partial = bool(why_partial)
         if not self.has_evaluated:
             if self.verdict is None and not self.decide_if_never_started(self.window):
-                self.decide(
-                    "undecided", None, why_partial or "there was nothing to measure in the window"
-                )
+                self.decide("undecided", None, why_partial or self._explain_empty_window(now))
             return
         if self.verdict is None and self.partial and not self.is_broken():
             self.decide("undecided", None, why_partial)
@@ -415,6 +413,14 @@ class AlwaysChecker(ExpectationChecker):
             self.message = f"{why_partial}; partial result: {self.message}"
         if self._failed_in_first_deploy:
             self.message += f"; {FIRST_DEPLOY_HINT}"
+
+    def _explain_empty_window(self, now: Instant) -> str:
+        start, _ = self.span
+        if start is not None and now < start:
+            return (
+                f"the run ended before the window began, at {seconds(start)}; set a later `until`"
+            )
+        return "there was nothing to measure in the window"
 
     def _is_first_deploy(self, now: Instant) -> bool:
         """Return True if the window opened at t = 0 and the service is still being deployed."""

@@ -165,6 +165,7 @@ class StaysInBoundsChecker(AlwaysChecker):
     """The start of the current violation; None while the bounds hold."""
     _violated_for: Duration = 0
     """The total duration of earlier violations."""
+    _first_violated_at: Instant | None = None
 
     @property
     def window(self) -> Window | None:
@@ -187,6 +188,8 @@ class StaysInBoundsChecker(AlwaysChecker):
             self._end_violation(now)
         elif self._violated_since is None:
             self._violated_since = now
+            if self._first_violated_at is None:
+                self._first_violated_at = now
 
     def is_broken(self) -> bool:
         """Return True if the measured count has violated its bounds."""
@@ -216,6 +219,14 @@ class StaysInBoundsChecker(AlwaysChecker):
             value += f" at {seconds(self._worst_at)}"
             value += f" for {seconds(self._violated_for)}" if self._violated_for else ""
         self.message = f"{value} ({limits}, margin {margin})"
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, and say if the violations began before the worst value."""
+        outcome, first = self.outcome(), self._first_violated_at
+        if outcome.verdict != "fail" or first is None or self._worst_at - first < SECOND:
+            return outcome
+        remark = f"the duration covers all violations from {seconds(first)}"
+        return replace(outcome, message=f"{outcome.message}; {remark}")
 
 
 # ── conditions ───────────────────────────────────────────────────────────────────────────────

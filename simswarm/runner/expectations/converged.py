@@ -28,7 +28,7 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.model.expect import Expectation
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import UpdateState
@@ -207,7 +207,8 @@ class ConvergedChecker(EventuallyChecker):
         began_after_start = self.start is not None and since > self.start
         if not (began_after_start and 0 < now - since < self.stable_for):
             return
-        self._is_interrupted = True
+        # A new leader needs a moment to mark all nodes as unknown, which isn't a convergence.
+        self._is_interrupted |= now - since >= SECOND
         if self.verdict is None and not self._interrupted_period:
             self._interrupted_period = (
                 f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "

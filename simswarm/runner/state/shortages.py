@@ -79,6 +79,7 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         if task.desired_state is not TaskState.REMOVE:
             node = view.committed.node_name(task.node_id) if service.is_per_node else ""
             slots.setdefault((task.slot, node), []).append(task)
+    eligible: set[str] = set()
     if service.is_per_node:
         # A node that is down or drained is not expected to run a task.
         nodes = view.committed.nodes.values()
@@ -97,8 +98,10 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         if idle[1:]:
             others = plural(len(idle) - 1, "other task doesn't", "other tasks don't")
             parts.append(f"{others} run either")
-    elif service.is_per_node and not service.wanted:
+    elif service.is_per_node and not eligible:
         parts.append("no ready, active node satisfies the service's constraints")
+    elif service.is_per_node and service.is_job and not service.wanted:
+        parts.append("Swarm doesn't run a global job on a node that becomes eligible later")
     return "; ".join(parts) or "the managers haven't created the remaining tasks yet"
 
 
