@@ -202,11 +202,34 @@ async def poll(poller, now):
     return poller.observed_until
 
 
-def poller_of(manager):
+def poller_of(manager, add=None):
     def ignore(*arguments):
         pass
 
-    return Poller({"m1": manager}, History(Directory({})), ignore, ignore, ignore)
+    return Poller({"m1": manager}, History(Directory({})), add or ignore, ignore, ignore)
+
+
+def test_a_change_is_never_dated_before_a_removal_that_was_seen_earlier(run):
+    """Otherwise the trace would drop the removal's record as a duplicate with an old index."""
+
+    class Manager(FakeManager):
+        tasks: list
+
+        async def get(self, path):
+            return {"/tasks": self.tasks, "/services": [service()], "/swarm": None}.get(path, [])
+
+    async def check():
+        manager, entries, start = Manager(), [], time.monotonic_ns()
+        poller = poller_of(manager, lambda node, entry: entries.append(entry))
+        old, new = task(TaskState.RUNNING, 3 * SECOND), task(TaskState.NEW, 4 * SECOND)
+        for step, tasks in enumerate([[old], [], [new | {"ID": "u"}]]):
+            manager.tasks = tasks
+            await poll(poller, start + step * SECOND)
+        kinds = [getattr(entry, "kind", "") for entry in entries]
+        assert "task.state" in kinds[kinds.index("task.removed") :]
+        assert [entry.at for entry in entries] == sorted(entry.at for entry in entries)
+
+    run(check())
 
 
 def test_the_observed_time_waits_for_a_leader_that_hangs(run):

@@ -72,6 +72,8 @@ class Poller:
     """The latest Raft role of each node that has had one, with the time it was logged."""
     _term: int = 0
     """The term of the last snapshot."""
+    _last_commit_at: Instant = 0
+    """The time of the last change. The trace drops a record that follows one of a later change."""
     _last_start: Instant = 0
     _last_end: Instant = 0
     _next_full: Instant = 0
@@ -182,7 +184,7 @@ class Poller:
         is_behind = logged.term != self._term and snapshot.version < self._history.index
         if is_behind and now - since < CATCH_UP_PERIOD:
             return False
-        self._term, at = logged.term, since
+        self._term, at = logged.term, max(since, self._last_commit_at)
         for commit in self._history.follow(snapshot):
             at = (
                 now if commit.at is None else min(now, max(at, leader.convert_wall_time(commit.at)))
@@ -190,6 +192,7 @@ class Poller:
             self._add(leader.name, Applied(at, commit.version, commit.changes))
             for kind, fields in commit.records:
                 self._add(leader.name, Observed(at, kind, fields))
+            self._last_commit_at = at
         return True
 
 
