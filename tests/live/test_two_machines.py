@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import tempfile
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as simswarm
-from simswarm.live.hosts.image import ensure_host_image
+from simswarm.live.hosts.image import ensure_host_image, find_available_debian_release
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
 from tests.live.supervisors import Supervisor
@@ -51,12 +52,16 @@ ip -brief link | cut -d' ' -f1; ip -brief -4 address
 def machines(machine: MachineRecord) -> Iterator[Machines]:
     if os.geteuid():
         pytest.skip("engines in namespaces need root")
+    if shutil.which("nft") is None:
+        pytest.skip("the check for leftover firewall rules needs nft (the package nftables)")
     with Machine(machine) as local:
-        image = ensure_host_image(local, "bookworm", print)
+        # A run chooses its Debian release by the base images that a machine has.
+        release = find_available_debian_release(local, "forky", print)
+        images = f"debian:{release}", ensure_host_image(local, release, print)
     # Not pytest's own folder: the path of a socket must be short.
     with (
         tempfile.TemporaryDirectory() as folder,
-        two_machines(Path(folder), image) as both,
+        two_machines(Path(folder), images) as both,
         pytest.MonkeyPatch.context() as patch,
     ):
         patch.setenv("DOCKER_CONFIG", folder)

@@ -17,7 +17,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
@@ -63,8 +63,8 @@ def run(*words: str) -> str:
 
 
 @contextlib.contextmanager
-def two_machines(folder: Path, image: str) -> Iterator[tuple[Engine, Engine]]:
-    """Start both with an image of the local engine; `folder` is their `DOCKER_CONFIG`."""
+def two_machines(folder: Path, images: Sequence[str]) -> Iterator[tuple[Engine, Engine]]:
+    """Start both with images of the local engine; `folder` is their `DOCKER_CONFIG`."""
     with socket.create_server(("127.0.0.1", 0)) as listener, contextlib.ExitStack() as engines:
         url = "tcp://{}:{}".format(*listener.getsockname())
         tls = _make_certificate(folder / "contexts/tls" / sha256(b"far").hexdigest() / "docker")
@@ -75,7 +75,7 @@ def two_machines(folder: Path, image: str) -> Iterator[tuple[Engine, Engine]]:
         near.shell(f"ip link add eth0 type veth peer name eth0 netns {far.process.pid}")
         for engine in (near, far):
             engine.shell(f"ip address add {engine.address}/24 dev eth0; ip link set eth0 up")
-            run("sh", "-c", f"docker save {image} | docker --host {engine.url} load")
+            run("sh", "-c", f"docker save {' '.join(images)} | docker --host {engine.url} load")
         yield near, far
 
 
