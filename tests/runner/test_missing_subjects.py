@@ -39,6 +39,8 @@ def check(expectation: str):
         ("running: {service: web, image: 'NAME', at_most: 0}", "web:1", "wbe:1"),
         ("placement: {service: web, never: labels.disk==NAME}", "ssd", "sdd"),
         ("placement: {service: web, only: labels.NAME!=ssd}", "disk", "dsik"),
+        ("availability: {service: NAME, min: 100%, during: 0s..2s}", "web", "wbe"),
+        ("availability: {service: NAME, max_downtime: 1m}", "web", "wbe"),
         ("exposure: {secret: NAME, only: managers}", "token", "tokne"),
     ],
 )

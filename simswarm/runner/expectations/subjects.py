@@ -22,6 +22,8 @@ def find_missing_subjects(check: model.Check, committed: CommittedState) -> Iter
     if isinstance(check, model.Running | model.Spread | model.Placement):
         yield from _check_name("service", check.service, committed.service_names)
     match check:
+        case model.Availability(service=str(name)):
+            yield from _check_name("service", name, committed.service_names)
         case model.Running(image=str(name)):
             image = normalize_image_reference(name)
             if not any(runs_image(used, image) for used in committed.images):
