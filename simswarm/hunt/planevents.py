@@ -200,7 +200,7 @@ def event_to_faults(event: Event, plan: Plan, at: int) -> tuple[Fault, ...]:
     """Convert a scenario event to the faults that it injects, starting at `at` milliseconds.
 
     Raises:
-        Unplayable: a hunt of managers alone doesn't support the event.
+        UnsupportedEvent: a hunt of managers alone doesn't support the event.
     """
     span = max(0, plan.fault_phase - at)
     if event.undo_after is not None:
@@ -456,6 +456,17 @@ ENDING_ACTIONS: dict[type, tuple[type, ...]] = {
 """Actions that end faults, and the kinds of fault that each ends."""
 
 
+def _loses_disk(fault: Fault) -> bool:
+    return isinstance(fault, faults.Crash) and fault.lose == "disk"
+
+
+def _refuse_restart_without_disk() -> UnsupportedEvent:
+    return UnsupportedEvent(
+        "a member that has lost its disk can't restart, because it has forgotten its votes",
+        "leave out `for` or `restart`; the member stays down",
+    )
+
+
 class Timeline:
     """Collects a scenario's faults, and pairs each with the event that ends it, such as `heal`."""
 
@@ -468,9 +479,15 @@ class Timeline:
         """Index of each fault that has no end yet → the id of its event."""
 
     def begin(self, event: Event, index: int, fault: Fault) -> None:
-        """Record a fault; unless `event` has a duration, it lasts until a later event ends it."""
+        """Record a fault; unless `event` has a duration, it lasts until a later event ends it.
+
+        Raises:
+            UnsupportedEvent: The event would restart a member that has lost its disk.
+        """
         if event.undo_after is None:
             self._open[len(self.faults)] = event.id
+        elif _loses_disk(fault):
+            raise _refuse_restart_without_disk()
         self.faults.append(fault)
         self.events.append(index)
 
@@ -478,12 +495,14 @@ class Timeline:
         """End the faults that a `restart`, `resume` or `heal` event refers to.
 
         Raises:
-            UnsupportedEvent: No active fault matches the event.
+            UnsupportedEvent: No active fault matches the event, or its members have no disk.
         """
         ended = [index for index in self._open if self._action_ends_fault(event.action, index)]
         if not ended:
             hint = "a fault that has a `for` duration ends automatically and needs no ending event"
             raise UnsupportedEvent(f"'{event.verb}' matches no active fault", hint)
+        if all(_loses_disk(self.faults[index]) for index in ended):
+            raise _refuse_restart_without_disk()
         for index in ended:
             del self._open[index]
             fault = self.faults[index]

@@ -53,6 +53,30 @@ def test_a_fault_that_never_happens_leaves_the_run_undecided(event, reason):
     assert reason in premise.message
 
 
+FAULTS_OF_M1 = [
+    "slow: {target: m1, service_time: 2ms}",
+    "clock: {target: m1, drift: 50000ppm}",
+    "partition: m1",
+    "partition: {groups: [[m1], [m2, m3]]}",
+    "link: {from: m2, to: m1, loss: 50%}",
+]
+
+
+@pytest.mark.parametrize("fault", FAULTS_OF_M1)
+def test_a_fault_of_a_member_that_has_lost_its_disk_has_no_effect(fault):
+    loss = "{at: 600ms, crash: {target: m1, lose: disk}}"
+    run = simswarm.run(scenario(loss, f"{{at: 700ms, {fault}, for: 50ms}}"))
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.event) == ("undecided", 1)
+    assert "m1 was down throughout the fault" in premise.message
+
+
+@pytest.mark.parametrize("fault", FAULTS_OF_M1)
+def test_a_fault_has_an_effect_if_its_member_restarts_before_it_ends(fault):
+    run = simswarm.run(scenario(EFFECTIVE, f"{{at: 700ms, {fault}, for: 150ms}}"))
+    assert run.verdict == "pass"
+
+
 @pytest.mark.parametrize(
     "event",
     [
@@ -67,6 +91,37 @@ def test_a_fault_that_never_happens_leaves_the_run_undecided(event, reason):
 def test_a_run_whose_fault_happens_passes(event):
     run = simswarm.run(scenario(event))
     assert (run.verdict, run.result["warnings"]) == ("pass", [])
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        ["{at: 600ms, crash: {target: m1, lose: disk}, for: 100ms}"],
+        ["{at: 600ms, crash: {target: m1, lose: disk}}", "{at: 700ms, restart: m1}"],
+    ],
+)
+def test_a_member_without_its_disk_cannot_be_restarted(events):
+    with pytest.raises(ScenarioErrors, match="has lost its disk can't restart"):
+        simswarm.run(scenario(*events))
+
+
+@pytest.mark.parametrize(
+    "fault", ["partition: [[m1], [m2], [m3]]", "link: {from: all, to: all, drop: LeaderHeartbeat}"]
+)
+def test_a_replay_that_bypasses_a_network_fault_leaves_the_run_undecided(fault):
+    replay = "{at: 600ms, replay: {message: any, delay: 10ms, share: 100%}}"
+    run = simswarm.run(scenario(f"{{at: 600ms, {fault}}}", replay))
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.event) == ("undecided", 1)
+    assert "over the blocked link" in premise.message
+
+
+def test_a_lost_disk_is_not_blamed_if_the_current_voters_still_have_a_quorum():
+    removal = "{at: 10ms, raft: {do: remove, target: m4, timeout: 800ms}}"
+    loss = "{at: 950ms, crash: {target: m2, lose: disk}}"
+    run = simswarm.run(scenario(removal, loss).replace("managers: 3", "managers: 4"))
+    assert run.verdict == "undecided"
+    assert "no quorum of the previous" in str(run.result)
 
 
 def test_a_violation_is_reported_without_the_faults_that_it_preempted():

@@ -75,6 +75,14 @@ class _MessageFilter(NamedTuple):
     tags: bytes
 
 
+class _StoppedTargets(NamedTuple):
+    """Members that were all down when a fault began. The fault lasts until `end`."""
+
+    fault: Fault
+    names: Sequence[str]
+    end: Instant
+
+
 class FaultTracker:
     """The record of the faults that had an effect in one run."""
 
@@ -89,6 +97,7 @@ class FaultTracker:
         self._machine_faults: dict[str, list[MachineFault]] = {}
         self._disturbed: dict[Fault, str] = {}
         """The faults that another fault has cut short or hidden, with the explanations."""
+        self._stopped_targets: list[_StoppedTargets] = []
         self.unused_filters: dict[Link, _MessageFilter] = {}
         """The active link faults with `drop` that haven't matched a message yet."""
 
@@ -117,10 +126,25 @@ class FaultTracker:
                 at = format_duration(fault.at * MILLISECOND)
                 self._disturbed[other] = f"another fault of this kind replaced it on {name} at {at}"
         earlier.append(fault)
-        if name in self._outages and fault.node != ANY:
-            _, end = self._outages[name]
-            if (fault.at + fault.span) * MILLISECOND <= end:
-                self._disturbed[fault] = f"{name} was down throughout the fault"
+
+    def record_stopped_targets(self, fault: Fault, names: Sequence[str], end: Instant) -> None:
+        """Record that a fault has no effect unless one of these members starts before `end`."""
+        self._stopped_targets.append(_StoppedTargets(fault, names, end))
+
+    def record_boot(self, name: str, now: Instant) -> None:
+        """Record that a member has started, and is exposed to the faults that are still active."""
+        self._stopped_targets = [
+            stopped
+            for stopped in self._stopped_targets
+            if name not in stopped.names or now >= stopped.end
+        ]
+
+    def record_bypassed_link(self, fault: Replay, source: str, target: str, now: Instant) -> None:
+        """Record that a replayed message has crossed a link that another fault blocks."""
+        at = format_duration(now // MILLISECOND * MILLISECOND)
+        self._disturbed.setdefault(
+            fault, f"it delivered a message over the blocked link from {source} to {target} at {at}"
+        )
 
     def record_missing_leader(self, fault: Fault) -> None:
         """Record that a fault needed a leader when there was none."""
@@ -174,6 +198,10 @@ class FaultTracker:
             return _explain_impossible_change(fault, self._impossible[fault])
         if fault in self._disturbed:
             return self._disturbed[fault]
+        for stopped in self._stopped_targets:
+            if stopped.fault == fault:
+                verb = "was" if len(stopped.names) == 1 else "were"
+                return f"{', '.join(stopped.names)} {verb} down throughout the fault"
         return None if fault in self._effective else _explain_missing_effect(fault)
 
 

@@ -153,21 +153,35 @@ class Nemesis:
                 self._corrupt_disk(self._resolve_target(node), fault)
             case Change() | Transfer() | Campaign() | Rotate() | Burst():
                 self.operator.begin(fault)
-            case Partition(_, _, _, times):
+            case Partition(_, span, groups, times):
+                # A partition separates nobody if all running members are in the same group.
+                for group in groups:
+                    others = [name for other in groups if other != group for name in other]
+                    self._require_running_member(fault, others, (2 * times - 1) * span)
                 self._inject_partition(fault, times)
             case Isolate():
                 self._isolate_member(fault)
             case Link():
                 self._inject_link_fault(fault)
             case Reset(_, node, half_open):
+                self._require_running_member(fault, self._resolve_targets(node), 0)
                 self._reset_connections(self._resolve_target(node), half_open=half_open)
             case Replay(_, span):
                 self.fired["replay"] += 1
                 self.replays.begin(fault)
                 self._schedule_after(span, self.replays.end, fault)
             case BadDisk() | BadClock() | Slow() | Late():
-                for name in self._resolve_targets(fault.node):
+                names = self._resolve_targets(fault.node)
+                self._require_running_member(fault, names, fault.span)
+                for name in names:
                     self._inject_machine_fault(name, fault)
+
+    def _require_running_member(self, fault: Fault, names: Sequence[str], span: int) -> None:
+        """Count a fault as effective only if one of these members runs during the next `span`."""
+        members = [name for name in names if name in self.world.hosts]
+        if members and not any(self.world.host(name).up for name in members):
+            end = self.world.now + span * MILLISECOND
+            self.tracker.record_stopped_targets(fault, members, end)
 
     def _inject_machine_fault(self, name: str, fault: MachineFault) -> None:
         span, world = fault.span, self.world
@@ -298,6 +312,8 @@ class Nemesis:
         apart, others = rotated[: 1 + fault.company], rotated[1 + fault.company :]
         if others:
             self.fired["isolate"] += 1
+            self._require_running_member(fault, apart, fault.span)
+            self._require_running_member(fault, others, fault.span)
             self._heal_after(fault.span, self._cut_links(apart, others, fault.way))
 
     def _cut_links(self, nodes: Sequence[str], others: Sequence[str], way: str) -> FaultID:
@@ -314,6 +330,8 @@ class Nemesis:
         sources, targets = self._resolve_targets(fault.source), self._resolve_targets(fault.target)
         if not sources or not targets:
             return
+        self._require_running_member(fault, sources, fault.span)
+        self._require_running_member(fault, targets, fault.span)
         if fault.drop:
             self.fired["filter"] += 1
             self.tracker.watch_filter(fault, sources, targets)
@@ -369,6 +387,8 @@ class Nemesis:
             self.lost[host.name] = None
         else:
             self._inspector.on_boot(host)
+        if not self._is_recovering:
+            self.tracker.record_boot(host.name, self.world.now)
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Crash a member if its last input triggered a pending `CrashOnEvent` fault."""

@@ -5,6 +5,8 @@
 Invariants:
     I1. Only messages that were sent are repeated: not one that still waited for a write when its
         sender crashed.
+    I2. A copy is not subject to network faults. If it bypasses one, the tracker is told, so that a
+        scenario doesn't pass as if that fault had held.
 
 The messages to redeliver are selected by `plan.Replay`.
 """
@@ -89,6 +91,16 @@ class MessageReplayer:
             return
         self.heard += 1
         self._tracker.record_effect(copy.fault)
+        if self._is_link_blocked(copy):
+            self._tracker.record_bypassed_link(
+                copy.fault, copy.source, target.name, self._world.now
+            )
         if (tap := self._world.message_tap) is not None:
             tap.record("net.delivered", copy.source, target.name, copy.send.frame)
         target.deliver_input(Deliver(copy.source, Identity(copy.source), copy.send.frame))
+
+    def _is_link_blocked(self, copy: _CopiedMessage) -> bool:
+        """Return True if a network fault would now keep this message from its target."""
+        link = self._world.get_link_condition(copy.source, copy.send.target, "raft")
+        is_filtered = peek_tag(copy.send.frame) in get_message_tags(link.fault.drop)
+        return link.cut or link.fault.hold or is_filtered

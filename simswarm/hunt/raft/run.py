@@ -363,8 +363,11 @@ class _BuiltinRaftTrial(Trial):
 
     def _explain_missing_quorum(self) -> str:
         """Return the reason why `can_recover` is False even if all remaining members are healed."""
-        if self.nemesis.lost:
-            return f"too few disks remain for a quorum (lost: {', '.join(self.nemesis.lost)})"
+        lost = self.nemesis.lost
+        _, committed = self.oracles.reference.configs[-1]
+        intact = [raft_id(name) for name in self.plan.machines if name not in lost]
+        if not is_quorum(committed, intact):
+            return f"too few disks remain for a quorum (lost: {', '.join(lost)})"
         return (
             "recovery isn't checked, because after the membership changes the remaining members "
             "are no quorum of the previous or a proposed configuration, which a member might use"

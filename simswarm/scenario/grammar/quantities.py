@@ -207,7 +207,7 @@ def parse_drift(value: object) -> int:
     # at -1000000ppm a clock would stand still
     parsed = re.fullmatch(r"(-\d{1,6}|\+?\d{1,7})\s*ppm", str(value).strip())
     if parsed is None:
-        raise invalid("E114", "a drift is in parts per million, such as 50ppm or -20ppm")
+        raise invalid("E114", "a drift is in parts per million, from -999999ppm to 9999999ppm")
     return int(parsed[1])
 
 
