@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+import stat
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
@@ -17,6 +18,7 @@ from simswarm.worlds.sim.machine.shell import (
     Output,
     Process,
     Shell,
+    UnknownCommand,
     lines_to_output,
     strip_system_directory,
 )
@@ -61,6 +63,13 @@ class ExecShell(Shell):
                 yield lines_to_output([self.directory])
             case ["ls", *options] if all(option.startswith("-") for option in options):
                 return (yield from super().run_program(["ls", *options, self.directory]))
+            case ["cat", *paths] if not all(map(self._may_read, paths)):
+                for path in paths:
+                    if self._may_read(path):
+                        yield from super().run_program(["cat", path])
+                    else:
+                        yield Output(f"cat: {path}: Permission denied\n".encode(), is_error=True)
+                return 1
             case ["export", *entries] if entries:
                 assignments = (entry.partition("=") for entry in entries)
                 self.variables.update((name, value) for name, sign, value in assignments if sign)
@@ -85,6 +94,29 @@ class ExecShell(Shell):
             case _:
                 return (yield from super().run_program(words))
         return 0
+
+    def _may_read(self, path: str) -> bool:
+        """Return False if the mode of a secret or config denies the user access.
+
+        Raises:
+            UnknownCommand: The answer depends on the users and groups of the image.
+        """
+        file = self.files.get(posixpath.normpath(posixpath.join(self.directory, path)))
+        user, _, group = self.user.partition(":")
+        if file is None or user in _ROOT:
+            return True
+        if user == file.uid:
+            return bool(file.mode & stat.S_IRUSR)
+        if not group.isdecimal():
+            permissions = [stat.S_IRGRP, stat.S_IROTH]
+        else:
+            permissions = [stat.S_IRGRP if group == file.gid else stat.S_IROTH]
+        if not user.isdecimal() and file.uid != "0":
+            permissions.append(stat.S_IRUSR)
+        is_granted = [bool(file.mode & permission) for permission in permissions]
+        if any(is_granted) and not all(is_granted):
+            raise UnknownCommand(f"cat {path} as a user whose numeric UID:GID isn't given")
+        return all(is_granted)
 
     def _read_hosts_file(self, query: str) -> list[tuple[str, str]]:
         """Return the pairs (address, name) that /etc/hosts has for a name or an address."""

@@ -174,6 +174,25 @@ def test_a_script_stops_waiting_for_an_endless_program(command):
     assert len(transcript.last.output.split()) == 1
 
 
+@pytest.mark.parametrize(
+    ("user", "status", "output"),
+    [
+        ("", 1, "Permission denied"),
+        ("-u 70", 0, "hunter2"),
+        ("-u root", 0, "hunter2"),
+        ("-u 1000:80", 0, "hunter2"),
+        ("-u postgres", 127, "not simulated"),
+    ],
+)
+def test_exec_enforces_the_mode_of_a_secret(user, status, output):
+    secret = "source=pw,uid=70,gid=80,mode=0440"
+    create = f"docker service create -q --name db --user 1000:1000 --secret {secret} nginx\n"
+    read = f"docker exec {user} $(docker ps -qf name=db) cat /run/secrets/pw\n"
+    actual_status, actual_output = get_result(WEB + create + read)
+    assert actual_status == status
+    assert output in actual_output
+
+
 def test_an_interactive_shell_keeps_its_directory_and_variables_until_exit():
     lines = "docker exec -it $ID bash\ncd /run/secrets\nF=pw\ncat $F\nexit\nhostname\n"
     transcript = run_on_one_node(WEB + lines)
