@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from simswarm.analysis.audit.checks.limitations import must_run_alone
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
-from simswarm.analysis.audit.report import RoutineAssumption
+from simswarm.analysis.audit.report import Cell, RoutineAssumption
 from simswarm.analysis.audit.services.lifetime import runs_migration
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
+from simswarm.runner.results.default_network import (
+    explain_missing_network,
+    find_unattached_services,
+)
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import satisfies
-from simswarm.swarm.model.specs import RestartCondition
+from simswarm.swarm.model.specs import FailureAction, RestartCondition
 
 _MAX_NAMES = 3
 """The number of names in the summary of an assumption."""
@@ -65,10 +69,41 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
             f"without a volume, the state of {', '.join(stores)} is disposable; if not, add "
             "x-simswarm: {applications: {NAME: {state: volume}}}"
         )
+    if rolled_back := [name for name, profile in setup.profiles.items() if _rolls_back(profile)]:
+        yield (
+            f"a rollback doesn't damage the data of {', '.join(rolled_back)}, although the old "
+            "version then runs on what the new one wrote; if it may, use failure_action: pause"
+        )
     yield from _list_lifetime_assumptions(setup)
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
+
+
+def _rolls_back(profile: Profile) -> bool:
+    """Return True if Swarm automatically starts an older version on a service's data."""
+    update, storage = profile.spec.update, profile.storage
+    is_automatic = update is not None and update.failure_action == FailureAction.ROLLBACK
+    return is_automatic and storage.has_data_mount and storage.has_versioned_data
+
+
+def list_data_loss_assumptions(
+    setup: Setup, effects: Mapping[str, Mapping[str, Cell]], reported: Collection[str | None]
+) -> Iterator[str]:
+    """Yield an assumption for each data loss in the table of a service that is not `reported`."""
+    for name, cells in effects.items():
+        if name in reported or not any(cell.has_lost_data for cell in cells.values()):
+            continue
+        if setup.profiles[name].storage.data.is_in_memory:
+            yield (
+                f"the data of {name} is disposable: its command turns persistence off, so each "
+                "new task starts empty (* in the table)"
+            )
+        else:
+            yield (
+                f"the files that a new task of {name} starts without are disposable (* in the "
+                "table); if not, add x-simswarm: {applications: {NAME: {state: volume}}}"
+            )
 
 
 def _list_lifetime_assumptions(setup: Setup) -> Iterator[str]:
@@ -142,6 +177,10 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
         )
     for text in list_memory_assumptions(audit_input):
         yield RoutineAssumption("enough memory", text)
+    if unattached := sorted(find_unattached_services(audit_input.scenario) & set(setup.profiles)):
+        yield RoutineAssumption(
+            f"quick stops of {_abbreviate(unattached)}", explain_missing_network(unattached)
+        )
     for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
         if not any(name in audit_input.scenario.applications for name in members):
             yield RoutineAssumption(
@@ -185,6 +224,6 @@ def _is_disposable_store(profile: Profile) -> bool:
 def _may_lose_state(profile: Profile) -> bool:
     """Return True if a deploy would erase any state of a server without a finding reporting it."""
     storage = profile.storage
-    if storage.has_data_mount or storage.is_database or storage.is_volume_missing:
+    if storage.data.mounted or storage.is_database or storage.is_volume_missing:
         return False
     return profile.may_hold_state and (storage.is_store or profile.route is not None)

@@ -12,7 +12,11 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 
-from simswarm.analysis.audit.assumptions import list_input_assumptions, list_routine_assumptions
+from simswarm.analysis.audit.assumptions import (
+    list_data_loss_assumptions,
+    list_input_assumptions,
+    list_routine_assumptions,
+)
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.checks.findings import Finding, Key
@@ -160,17 +164,24 @@ class _AuditState:
             *describe_doubtful_pins(results.setup, losing_data),
             *describe_doubtful_readers(results.setup),
         )
+        effects = summarize_effects(results.setup, results.observations)
+        reported = {
+            entry.finding.service for entry in entries if entry.finding.check == "data-left-behind"
+        }
         return Report(
             name=audit_input.name,
             profiles=selected.profiles,
             entries=entries,
-            input_assumptions=tuple(list_input_assumptions(selected, excluded)),
+            input_assumptions=(
+                *list_input_assumptions(selected, excluded),
+                *list_data_loss_assumptions(results.setup, effects, reported),
+            ),
             routine_assumptions=tuple(list_routine_assumptions(selected)),
             unchecked=(*results.describe_unchecked(), *doubts),
             unchecked_places={
                 line: audit_input.locate_key(name) for name, line in results.skipped.items()
             },
-            effects=summarize_effects(results.setup, results.observations),
+            effects=effects,
             changes=self.fix_results.changes,
             origins=audit_input.origins,
             runs=runs,

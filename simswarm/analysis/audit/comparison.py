@@ -12,9 +12,13 @@ from dataclasses import dataclass, field, replace
 
 from simswarm.analysis.audit.checks.acceptance import find_inherited_rules
 from simswarm.analysis.audit.checks.context import Context
+from simswarm.analysis.audit.checks.data_risks import Caveat
 from simswarm.analysis.audit.checks.deploy import (
     check_deploy,
+    describe_data_caveats,
+    describe_data_doubts,
     describe_moved_mounts,
+    find_data_risks,
     find_moved_mount,
     is_placement_certain,
     is_refusal_certain,
@@ -181,8 +185,8 @@ def compare_versions(
             deploy_findings.setdefault(key, finding)
             advice.setdefault(key, found.advice + (_RENEW_ACCEPTANCE if inherited[key] else ""))
         caveats += (*transition.assumptions, *describe_moved_mounts(transition))
-        caveats += describe_version_changes(transition)
-        unchecked += describe_unsupported_changes(transition)
+        caveats += (*describe_version_changes(transition), *describe_data_caveats(transition))
+        unchecked += (*describe_unsupported_changes(transition), *describe_data_doubts(transition))
         unchecked += _describe_unclear_results(transition, observation)
     return Comparison(
         findings,
@@ -343,6 +347,9 @@ def _describe_risk_to_data(change: Change, *, is_old_unknown: bool) -> str:
     old_data, new_data = before.storage.data, after.storage.data
     if find_abandoned_directories(old_data, new_data) or find_moved_mount(change):
         return "its storage changes"
+    for risk in find_data_risks(change):
+        if not isinstance(risk, Caveat):
+            return risk.cause
     if change.may_move_from_data:
         return "its constraints change"
     if change.leaves_old_server_running:

@@ -108,7 +108,8 @@ class ExperimentRunner:
                 return False
             results.never_running += build_findings(results.setup, {Baseline(): baseline})
             lines = {
-                name: f"{name}, since it never runs: {_explain_shortage(results.setup, name, why)}"
+                name: f"{name}, since it never runs: "
+                + _explain_shortage(results.setup, baseline, name, why)
                 for name, why in failing.items()
             }
             results.skipped |= lines
@@ -138,13 +139,16 @@ class ExperimentRunner:
         return self._jobs.observations[job]
 
 
-def _explain_shortage(setup: Setup, service: str, observed: str) -> str:
+def _explain_shortage(setup: Setup, baseline: Observation, service: str, observed: str) -> str:
     """Return why a service never runs: a mistake in its constraints, or else what was observed."""
     audit_input = setup.audit_input
     if mistake := find_constraint_mistake(setup.profiles[service].spec):
         origin = find_origin(audit_input.origins, service)
         place = origin.locate_item(service, CONSTRAINTS_KEY, mistake.constraint)
         return f"{place.file}:{place.line}: {mistake.explanation}"
-    return (
-        observed if audit_input.is_cluster_known else f"{observed}; describe your nodes with --on"
-    )
+    # A task that has a node but doesn't start would fail on the real nodes too.
+    effect = baseline.services.get(service)
+    lacks_node = observed == NO_ELIGIBLE_NODE or (effect is not None and bool(effect.pending))
+    if lacks_node and not audit_input.is_cluster_known:
+        return f"{observed}; describe your nodes with --on"
+    return observed

@@ -36,7 +36,11 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         yield _report_missing_volume(profile)
     elif storage.lacks_hostname and is_deploy and effect.update == "completed":
         yield _report_missing_hostname(profile)
-    is_always_lost = storage.is_volume_missing or storage.lacks_hostname
+    # Such a server has a data mount only if it is declared to have `state: volume`.
+    is_never_written = storage.data.is_in_memory and storage.has_data_mount
+    if is_never_written and effect.has_lost_data:
+        yield _report_missing_persistence(context, profile)
+    is_always_lost = storage.is_volume_missing or storage.lacks_hostname or is_never_written
     # If every eligible node has a copy, a task that moves finds data, but also another writer.
     has_copy_everywhere = profile.is_replicated and 1 < profile.tasks == len(profile.nodes)
     if has_copy_everywhere and storage.local and name in effect.rivals:
@@ -87,6 +91,16 @@ def _report_missing_hostname(profile: Profile) -> Weakness:
         ("volumes",),
         assumptions=("no script or configuration file sets the server's node name",),
         expectation=_expect_same_container(profile.name),
+    )
+
+
+def _report_missing_persistence(context: Context, profile: Profile) -> Weakness:
+    return Weakness(
+        "data-left-behind",
+        f"{profile.name} writes nothing to its volume, so each new task starts empty",
+        "its command turns persistence off",
+        ("command",),
+        expectation=expect_data_kept(context.setup, context.experiment, profile.name),
     )
 
 

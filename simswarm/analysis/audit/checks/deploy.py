@@ -11,6 +11,9 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
+from simswarm.analysis.audit.checks.data_access import check_data_access, is_now_read_only
+from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, Loss
+from simswarm.analysis.audit.checks.persistence import check_persistence
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.checks.upgrades import (
     VersionChange,
@@ -23,11 +26,10 @@ from simswarm.analysis.audit.experiments.observation import FAULT, Effect, Obser
 from simswarm.analysis.audit.experiments.transition import Change, Transition
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.analysis.audit.services.storage import format_directory
+from simswarm.analysis.audit.services.storage import describe_location
 from simswarm.runner.results.result import Json
 from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
 from simswarm.scenario.service_data import DataDirectory
-from simswarm.swarm.base.values import replace
 
 _REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
 _ERROR_PREFIX = re.compile(r"Error response from daemon: |rpc error: code = \w+ desc = ")
@@ -166,10 +168,9 @@ def _check_data(transition: Transition, change: Change, effect: Effect) -> Itera
     if (versions := find_version_change(change)) and versions.is_refused:
         yield _report_major_upgrade(transition, change, versions)
     if abandoned := _find_abandoned_directory(change):
-        if _is_now_read_only(change, abandoned):
-            yield _report_read_only_mount(transition, change, effect, abandoned)
-        else:
-            yield _report_abandoned_directory(transition, change, effect, abandoned)
+        yield _report_abandoned_directory(transition, change, effect, abandoned)
+    elif losses := [risk for risk in find_data_risks(change) if isinstance(risk, Loss)]:
+        yield _report_loss(transition, change, effect, losses[0])
     elif moved := find_moved_mount(change):
         if _is_same_program(change):
             yield _report_moved_mount(transition, change, effect, moved)
@@ -182,14 +183,30 @@ def _check_data(transition: Transition, change: Change, effect: Effect) -> Itera
 def _find_abandoned_directory(change: Change) -> DataDirectory | None:
     before, after = change.before.storage.data, change.after.storage.data
     for directory in find_abandoned_directories(before, after):
-        if directory.is_exact or not _is_now_read_only(change, directory):
+        if not is_now_read_only(change, directory):
             return directory
     return None
 
 
-def _is_now_read_only(change: Change, directory: DataDirectory) -> bool:
-    mount, mounts = directory.location.mount, change.after.spec.task.container.mounts
-    return mount is not None and replace(mount, read_only=True) in mounts
+def find_data_risks(change: Change) -> list[DataRisk]:
+    """Return the risks to the data in the directories that the new version still mounts."""
+    return list(dict.fromkeys((*check_data_access(change), *check_persistence(change))))
+
+
+def describe_data_doubts(transition: Transition) -> Iterator[str]:
+    """Yield a "not checked" line for each change whose effect on the data is unknown."""
+    for name, change in transition.changes.items():
+        for risk in find_data_risks(change):
+            if isinstance(risk, Doubt):
+                yield f"whether {name} can use its data after this deploy: {risk.cause}"
+
+
+def describe_data_caveats(transition: Transition) -> Iterator[str]:
+    """Yield an assumption for each change that is usually harmless to the data."""
+    for change in transition.changes.values():
+        for risk in find_data_risks(change):
+            if isinstance(risk, Caveat):
+                yield f"assumed: {risk.assumption}"
 
 
 def find_moved_mount(change: Change) -> DataDirectory | None:
@@ -223,15 +240,10 @@ def describe_moved_mounts(transition: Transition) -> Iterator[str]:
             yield f"assumed: the new version of {name} no longer expects its data at {moved.path}"
 
 
-def _describe_location(directory: DataDirectory) -> str:
-    location = directory.location
-    return f"{location.kind} {format_directory(location.name)}"
-
-
 def _report_abandoned_directory(
     transition: Transition, change: Change, effect: Effect, old: DataDirectory
 ) -> DeployWeakness:
-    name, where = change.after.name, _describe_location(old)
+    name, where = change.after.name, describe_location(old)
     directories = change.after.storage.data.directories
     in_place = [new for new in directories if new.path == old.path]
     own = [new for new in directories if new.is_exact and old.is_exact]
@@ -241,12 +253,14 @@ def _report_abandoned_directory(
     if new is not None and new.path != old.path:
         cause = f"the new version keeps its data in {new.path} instead of {old.path}"
         advice = f"keep the old path, or stop {change.before.name} and migrate the data first"
+    elif new is None and old.location.mount in change.after.spec.task.container.mounts:
+        cause = f"the {where} is still mounted, but the new version keeps no data in {old.path}"
     elif new is None or new.location.scope == "container":
         cause = f"the {where} is no longer mounted at {old.path}"
-    elif _describe_location(new) == where:
+    elif describe_location(new) == where:
         cause = f"{old.path} now refers to other storage, or to another part of the {where}"
     else:
-        cause = f"{old.path} is now the {_describe_location(new)} instead of the {where}"
+        cause = f"{old.path} is now the {describe_location(new)} instead of the {where}"
     assumptions = ["nobody has copied the data"]
     if not old.is_exact:
         assumptions.append(f"{old.path} holds data")
@@ -254,18 +268,19 @@ def _report_abandoned_directory(
     return DeployWeakness(name, weakness, advice)
 
 
-def _report_read_only_mount(
-    transition: Transition, change: Change, effect: Effect, old: DataDirectory
+def _report_loss(
+    transition: Transition, change: Change, effect: Effect, loss: Loss
 ) -> DeployWeakness:
     name = change.after.name
     weakness = Weakness(
         "data-left-behind",
-        f"after this deploy, {name} can't write its data in {old.path}",
-        f"the {_describe_location(old)} is now mounted read-only",
-        ("volumes",),
+        f"after this deploy, {name} {loss.effect}",
+        loss.cause,
+        (loss.key,),
+        assumptions=loss.assumptions,
         expectation=_expect_data_kept(transition, change, effect),
     )
-    return DeployWeakness(name, weakness, "keep the mount writable")
+    return DeployWeakness(name, weakness, loss.advice)
 
 
 def _report_major_upgrade(
@@ -289,7 +304,7 @@ def _report_major_upgrade(
 def _report_moved_mount(
     transition: Transition, change: Change, effect: Effect, old: DataDirectory
 ) -> DeployWeakness:
-    cause = f"the {_describe_location(old)} is no longer mounted at {old.path}"
+    cause = f"the {describe_location(old)} is no longer mounted at {old.path}"
     assumptions = [f"the program still keeps its data in {old.path}"]
     weakness = _build_data_loss(transition, change, effect, cause, ("volumes",), assumptions)
     advice = "keep the old target, or tell the program the new path"
@@ -299,7 +314,7 @@ def _report_moved_mount(
 def _report_moved_pin(transition: Transition, change: Change, effect: Effect) -> DeployWeakness:
     added = change.describe_added_constraints()
     where = next(entry for entry in change.kept_directories if entry.location.scope == "node")
-    cause = f"{added} moves it to another node; the {_describe_location(where)} stays behind"
+    cause = f"{added} moves it to another node; the {describe_location(where)} stays behind"
     assumptions = ["nobody has copied the data"]
     if not transition.new.audit_input.is_cluster_known:
         assumptions.append("the old and the new constraints match different nodes")
@@ -362,7 +377,7 @@ def _report_two_servers(transition: Transition, change: Change) -> DeployWeaknes
     where = next(entry for entry in change.kept_directories if entry.is_exclusive)
     weakness = Weakness(
         "two-writers",
-        f"this deploy runs {old} and {new} on the {_describe_location(where)}, which can damage it",
+        f"this deploy runs {old} and {new} on the {describe_location(where)}, which can damage it",
         f"Docker leaves {old} running, and even with --prune doesn't wait for it to stop",
         ("volumes",),
         assumptions=(f"{old} is still running at the time of the deploy",),

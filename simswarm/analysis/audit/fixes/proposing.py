@@ -28,6 +28,7 @@ from simswarm.analysis.audit.fixes.safety import (
     is_data_safe_during_restart,
     is_restart_triggering_key,
 )
+from simswarm.analysis.audit.inputs.mount_mistakes import advise_on_one_letter_volume
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.traefik.settings import mounts_docker_socket
@@ -91,6 +92,9 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
         case "no-room", _:
             options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
             return ", or ".join(["add an eligible node", *options])
+        case "never-starts", _:
+            spec = setup.profiles[finding.service or ""].spec
+            return advise_on_one_letter_volume(spec) or _ADVICE[finding.check]
         case "update-stuck", _:
             return advise_on_stuck_update(setup.profiles[finding.service or ""])
     return _ADVICE.get(finding.check)
@@ -140,6 +144,10 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
             return Proposal(advise_on_memory(setup, profile))
         case "data-left-behind" if (reader := _find_reader_probe(finding)) is not None:
             return Proposal(_advise_reader_with_own_data(profile, reader))
+        case "data-left-behind" if (
+            profile.storage.data.is_in_memory and profile.storage.data.mounted
+        ):
+            return Proposal("turn persistence on, or remove state: volume if it is a cache")
         case "data-left-behind":
             return propose_data_fix(profile, pin)
         case "broken-release" | "deploy-loses-requests":

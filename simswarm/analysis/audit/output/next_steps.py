@@ -9,6 +9,7 @@ from textwrap import TextWrapper
 
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.inputs.declarations import LABEL_PREFIX
+from simswarm.analysis.audit.output.saving import suggest_override_name
 from simswarm.analysis.audit.report import Report, Threshold
 from simswarm.analysis.audit.summary import summarize
 
@@ -40,7 +41,9 @@ def format_next_steps(
         steps.append(f"simswarm view {shlex.quote(str(folder / problems[0].entries[0].file_name))}")
     if can_fix and report.changes.override:
         details = "" if is_verbose else "; -v shows all details"
-        steps += wrap(f"--fix fixes.yml writes the tested fixes{details}")
+        steps += wrap(
+            f"--fix {suggest_override_name(report.origins)} writes the tested fixes{details}"
+        )
     if failing := next(filter(threshold.is_exceeded_by, report.entries), None):
         steps += wrap(_describe_acceptance(failing.finding))
     for number, step in enumerate(steps):

@@ -7,11 +7,12 @@ if that checksum is still correct, so it never discards what a user has written,
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from itertools import count
 from pathlib import Path
 
+from simswarm.analysis.audit.inputs.origin import StackOrigin
 from simswarm.files.userfiles import (
     is_protected_input_file,
     make_subfolder,
@@ -48,6 +49,23 @@ def require_replaceable(path: Path) -> None:
             f"refusing to overwrite {path}: it was edited, or wasn't written by simswarm audit; "
             "choose another file, or delete this file first"
         )
+
+
+def suggest_override_name(stacks: Sequence[StackOrigin]) -> str:
+    """Return a value for `--fix` that overwrites neither an input nor a user's work."""
+    inputs = {real_path(Path(file)) for stack in stacks for file in stack.files}
+
+    def list_paths(stem: str) -> list[Path]:
+        if len(stacks) == 1:
+            return [Path(f"{stem}.yml")]
+        return [Path(f"{stem}.{stack.name}.yml") for stack in stacks]
+
+    # Repeating `--fix` with an earlier override preserves its labels, so prefer the usual name.
+    usual = list_paths("fixes")
+    if not any(real_path(path) in inputs or _is_user_edited_file(path) for path in usual):
+        return "fixes.yml"
+    stems = (f"fixes{number}" for number in count(2))
+    return next(f"{stem}.yml" for stem in stems if not any(map(os.path.lexists, list_paths(stem))))
 
 
 def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:

@@ -177,6 +177,20 @@ class TextReport:
             yield "   ".join(map(str.ljust, row, widths)).rstrip()
         if any(cell.has_lost_data for cells in effects.values() for cell in cells.values()):
             yield "* with data loss"
+        if any("-" in row[1:] for row in rows):
+            yield from self._wrap("- ", self._explain_dash())
+
+    def _explain_dash(self) -> str:
+        """Explain `-`, which says less for a service that the experiments send no requests to."""
+        unreached = [
+            name
+            for name, cells in self.report.effects.items()
+            if self.report.profiles[name].route is None and _format_cell(cells.get("deploy")) == "-"
+        ]
+        if not unreached:
+            return "no downtime"
+        names = ", ".join(unreached)
+        return f"no downtime; a deploy of {names} may still fail requests, since none were sent"
 
     def _format_unchecked(self) -> Iterator[str]:
         for reason in self.report.unchecked:

@@ -13,7 +13,7 @@ from simswarm.scenario.data_locations import Location, is_inside, locate_mount
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.mount_contents import classify_mount
-from simswarm.scenario.service_data import ServiceData, find_service_data
+from simswarm.scenario.service_data import DataDirectory, ServiceData, find_service_data
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, Mount
@@ -177,6 +177,12 @@ def _list_local_data(locations: Iterable[Location]) -> tuple[Data, ...]:
         if location.scope != "swarm" and location.kind != "unmounted"
     )
     return tuple(dict.fromkeys(local))
+
+
+def describe_location(directory: DataDirectory) -> str:
+    """Return the storage behind a data directory, such as `volume data`."""
+    location = directory.location
+    return f"{location.kind} {format_directory(location.name)}"
 
 
 def format_directory(folder: str) -> str:

@@ -1,0 +1,69 @@
+"""The report explains its table, and its hints can be followed."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.output.saving import save_generated_file, suggest_override_name
+from simswarm.analysis.audit.output.text_report import TextReport
+from simswarm.analysis.audit.summary import summarize
+from tests.analysis.audit.audited import audited, subject_of
+
+ONE_NODE = {"managers": 1, "workers": 0}
+CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["data:/data"]}
+
+
+@pytest.mark.slow
+def test_the_data_loss_of_a_cache_with_a_volume_is_explained(tmp_path):
+    report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE)
+    assert report.effects["cache"]["deploy"].has_lost_data
+    assert any("turns persistence off" in text for text in report.input_assumptions)
+    assert not any("without a volume" in text for text in report.assumptions)
+
+
+@pytest.mark.slow
+def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
+    declared = {"cache": {"state": "volume"}}
+    report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE, applications=declared)
+    assert report.findings[0].cause == "its command turns persistence off"
+    assert not any("disposable" in text for text in report.assumptions)
+
+
+@pytest.mark.slow
+def test_a_rollback_is_assumed_to_be_safe_only_for_a_service_with_data(tmp_path):
+    deploy = {"update_config": {"failure_action": "rollback"}}
+    db = {"image": "mariadb:11", "volumes": ["data:/var/lib/mysql"], "deploy": deploy}
+    services = {"db": db, "web": {"image": "web:1", "deploy": deploy}}
+    report = audited(tmp_path, services, cluster=ONE_NODE)
+    assert any("damage the data of db, although" in text for text in report.input_assumptions)
+
+
+@pytest.mark.slow
+def test_a_dash_says_that_no_requests_were_sent(tmp_path):
+    worker = {"image": "worker:1", "deploy": {"replicas": 2, "update_config": {"delay": "30s"}}}
+    report = audited(tmp_path, {"worker": worker}, cluster=ONE_NODE)
+    lines = list(TextReport(report, summarize(report), None).format_short())
+    assert lines[2].startswith("- no downtime; a deploy of worker may still fail requests")
+
+
+@pytest.mark.slow
+def test_a_volume_of_one_letter_is_to_be_renamed(tmp_path):
+    report = audited(tmp_path, {"cache": CACHE | {"volumes": ["s:/data"]}})
+    assert report.entries[0].advice.startswith("rename the volume s")
+    assert "--on" not in report.unchecked[0]
+
+
+def test_the_suggested_override_is_no_file_of_the_user(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    origins = subject_of(tmp_path, {"cache": CACHE}).origins
+    save_generated_file(Path("fixes.yml"), 'version: "3.9"\nservices: {}')
+    assert suggest_override_name(origins) == "fixes.yml"
+    as_input = read_audit_input([Path("stack.yml"), Path("fixes.yml")], InputOptions()).origins
+    assert suggest_override_name(as_input) == "fixes2.yml"
+    Path("fixes.yml").write_text("edited")
+    Path("fixes2.yml").write_text("edited")
+    assert suggest_override_name(origins) == "fixes3.yml"
