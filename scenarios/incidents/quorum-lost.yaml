@@ -18,4 +18,4 @@ expect:
   - {name: the others go on, always: "services.web.healthy >= 3", during: lost..end}
   - {name: the dead one stays dead, always: "services.web.healthy == 3", during: 60s..180s}
   - {name: a majority again, leader_elected: {after: back, within: 40s}}
-  - {name: it is replaced, running: {service: web, exactly: 4, after: back, within: 80s}}
+  - {name: it is replaced, running: {service: web, exactly: 4, seen_by: engines, after: back, within: 80s}}

@@ -49,7 +49,8 @@ def format_header_comment(counterexample: Counterexample, name: str) -> str:
         f"Reproduce: simswarm run {name}   (exit code 1)",
     ]
     if counterexample.necessary and all(counterexample.necessary):
-        lines.append("Every fault and event is necessary for the failure.")
+        subject = "event" if counterexample.is_fault_free else "fault and event"
+        lines.append(f"Every {subject} is necessary for the failure.")
     answers = list(zip(counterexample.faults, counterexample.necessary, strict=False))
     for answer, title in ((False, "Not necessary"), (None, "Not tested, because of a reference")):
         if events := [event for event, needed in answers if needed is answer]:
@@ -68,7 +69,9 @@ def format_necessity(counterexample: Counterexample) -> list[str]:
 def list_caveats(counterexample: Counterexample) -> list[str]:
     """Return sentences about what shrinking didn't need or reduce, and about a changed message."""
     caveats = []
-    if counterexample.is_fault_free:
+    if counterexample.is_fault_free and counterexample.faults:
+        caveats.append("The remaining events are normal operations, not faults such as a crash.")
+    elif counterexample.is_fault_free:
         caveats.append("This scenario fails without any fault.")
     if counterexample.has_original_setup:
         caveats.append(

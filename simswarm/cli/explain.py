@@ -65,7 +65,9 @@ def explain(
         )
     opened = open_bundle(bundle)
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
-    moment = end if at is None else min(end, parse_duration_option(at, "--at"))
+    moment = end if at is None else parse_duration_option(at, "--at")
+    if moment > end:
+        raise InvalidUsage(f"--at {at}: the run ends at {end / 1e9:g} s")
     if "live" in opened.result:
         # A live run can't be replayed, so only its trace is available.
         with translate_bundle_errors(opened):

@@ -458,6 +458,8 @@ def parse_duration_option(text: str, flag: str) -> int:
     """Parse the value of a command-line option as a duration."""
     from simswarm.swarm.base.time import parse_duration
 
+    if text.strip().startswith("-"):
+        raise InvalidUsage(f"{flag} {text}: the value must not be negative")
     try:
         return parse_duration(text)
     except ValueError as error:

@@ -158,7 +158,7 @@ def merge_repeated_warnings(problems: Sequence[Problem]) -> list[Problem]:
     return merged
 
 
-def did_you_mean(name: str, known: Iterable[str]) -> str:
+def did_you_mean(name: str, known: Iterable[str], min_similarity: float = 0.6) -> str:
     """Return a "did you mean …?" hint for a misspelled name, or "" if no known name is similar."""
-    matches = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
+    matches = difflib.get_close_matches(name, list(known), n=1, cutoff=min_similarity)
     return f"did you mean '{matches[0]}'?" if matches else ""

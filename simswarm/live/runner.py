@@ -161,6 +161,10 @@ class RealTimeRunner(ScenarioRunner):
         """Attach to the nodes of a swarm that is already running."""
         raise NotImplementedError
 
+    def _prepare_time_origin(self) -> None:
+        """Sync the disks, because the state at t = 0 stands for a swarm that has long been up."""
+        self._live.sync_disks()
+
     def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
         return None if self._traffic is None else self._traffic.wait_for_gossip()
 

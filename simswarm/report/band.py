@@ -11,7 +11,8 @@ gets a range mark instead.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import inf, isnan, nan
+from itertools import pairwise
+from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
 
 from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
@@ -26,6 +27,7 @@ from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
 
 Curve = Mapping[str, Sample]
 """Maps each value of the swept parameter (as a string) to the measurements for that value."""
@@ -40,6 +42,13 @@ NOTE_HEIGHT = 11
 """The height of a line of notes above the plot, in points."""
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
+AXIS_WIDTH = 420
+"""A lower bound for the distance between the first and the last tick, in points."""
+AXIS_MARGINS = 70
+"""The total room for labels to the left of the first tick and to the right of the last."""
+LABEL_GAP = 4
+"""The smallest gap between two horizontal tick labels, in points."""
+MAX_VERTICAL_LABELS = 30
 
 
 def plot_percentile_band(
@@ -57,7 +66,11 @@ def plot_percentile_band(
     figure, axes = new_figure(title)
     values = list(dict.fromkeys(value for curve in curves.values() for value in curve))
     scale = _place_on_scale(values)
-    places = scale or {value: float(place) for place, value in enumerate(values)}
+    if scale is not None and _do_labels_fit(scale):
+        places = scale
+    else:
+        places = {value: float(place) for place, value in enumerate(scale or values)}
+        parameter += " (not to scale)" if scale else ""
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     rows: list[dict[str, Cell]] = []
@@ -73,7 +86,7 @@ def plot_percentile_band(
     axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
     for limit in limits:
         axes.axhline(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
-    _draw_x_axis(axes, parameter, places)
+    _draw_x_axis(figure, axes, parameter, places)
     axes.set(ylabel=unit, ylim=(0, top))
     axes.grid(alpha=0.3)
     notes = build_censoring_notes(samples)
@@ -96,16 +109,49 @@ def plot_percentile_band(
     return Drawing(figure, (*COUNTS, *QUANTILES), rows)
 
 
-def _draw_x_axis(axes: Axes, parameter: str, places: Mapping[str, float]) -> None:
+def _draw_x_axis(figure: Figure, axes: Axes, parameter: str, places: Mapping[str, float]) -> None:
     label = parameter
-    if 0 < LOG_RATIO * min(places.values()) <= max(places.values()):
+    if _is_logarithmic(places):
         axes.set_xscale("log")
         axes.minorticks_off()
         label += " (logarithmic scale)"
     # Matplotlib would otherwise fit the axis to the values that have measurements.
     axes.update_datalim([(position, 0) for position in places.values()])
-    axes.set_xticks(list(places.values()), list(places))
+    if _do_labels_fit(places):
+        axes.set_xticks(list(places.values()), list(places))
+    else:
+        step = ceil(len(places) / MAX_VERTICAL_LABELS)
+        axes.set_xticks(list(places.values())[::step], list(places)[::step], rotation=90)
+        figure.set_figheight(figure.get_figheight() + max(map(_measure_label, places)) / 72)
     axes.set(xlabel=label, xmargin=0.08)
+
+
+def _is_logarithmic(places: Mapping[str, float]) -> bool:
+    return 0 < LOG_RATIO * min(places.values()) <= max(places.values())
+
+
+def _do_labels_fit(places: Mapping[str, float]) -> bool:
+    """Return True if horizontal labels at these ascending positions don't overlap."""
+    positions = list(places.values())
+    if _is_logarithmic(places):
+        positions = [log(position) for position in positions]
+    widths = [_measure_label(label) for label in places]
+    # The outer labels may extend beyond the axis, which then becomes shorter.
+    available = min(AXIS_WIDTH, AXIS_WIDTH + AXIS_MARGINS - (widths[0] + widths[-1]) / 2)
+    for (left, left_width), (right, right_width) in pairwise(zip(positions, widths, strict=True)):
+        distance = available * (right - left) / (positions[-1] - positions[0])
+        if distance < (left_width + right_width) / 2 + LABEL_GAP:
+            return False
+    return True
+
+
+def _measure_label(label: str) -> float:
+    """Return the width of a tick label, in points."""
+    from matplotlib.font_manager import FontProperties
+    from matplotlib.textpath import text_to_path
+
+    width, _, _ = text_to_path.get_text_width_height_descent(label, FontProperties(), ismath=False)
+    return width
 
 
 def _compute_quantiles(points: Mapping[float, Sample], share: float) -> list[float]:

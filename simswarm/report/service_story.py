@@ -35,6 +35,8 @@ MAX_REPEATS = 5
 """The maximum number of similar story lines per service. Further lines are suppressed."""
 UNDO_LOG_SIZE = 10_000
 """The number of recent task changes kept for rollback after a forced new cluster."""
+SHORT_ID_LENGTH = 12
+"""The number of characters of a task's id that `docker service ps` shows."""
 ENDED = ("complete", "failed", "rejected")
 LIVE = ("new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running")
 
@@ -117,8 +119,10 @@ class ServiceNarrator:
 
     def __init__(self, add_line: AddLine) -> None:
         self._add_line = add_line
-        self._task_names: dict[str, str] = {}
-        """Task id → the name in the story."""
+        self._task_records: dict[str, TraceRecord] = {}
+        """Task id → its latest `task.state` record."""
+        self._newest_tasks: dict[str, str] = {}
+        """Task name → the id of the newest task with that name."""
         self._tasks_by_node: dict[str, dict[str, None]] = {}
         """Node name → the ids of the tasks that should run on that node."""
         self._services: dict[str, _ServiceState] = {}
@@ -219,9 +223,14 @@ class ServiceNarrator:
         state, desired = str(record.get("to")), str(record.get("desired"))
         id = str(record.get("task"))
         self._save_task_state_for_undo(service, record, id)
-        service.waits.pop(id, None)
+        previous_state, _ = service.tasks.get(id, ("", ""))
+        # A blocked task stays blocked when its desired state advances from `ready` to `running`.
+        if state != previous_state or desired in ("shutdown", "remove"):
+            service.waits.pop(id, None)
         service.set_task(id, state, desired)
-        self._task_names[id] = format_task_name(record)
+        if id not in self._task_records:
+            self._newest_tasks[format_task_name(record)] = id
+        self._task_records[id] = record
         node_tasks = self._tasks_by_node.setdefault(str(record.get("assigned")), {})
         if state in LIVE and desired in ("ready", "running", "complete"):
             node_tasks[id] = None
@@ -343,7 +352,10 @@ class ServiceNarrator:
         service = self._get_service_state(str(record.get("service", "")))
         state = str(record.get("to") or "")
         message = str(record.get("message") or "")
-        why = " ".join(self._task_names.get(word, word) for word in message.split(" "))
+        why = " ".join(
+            self._identify_task(word) if word in self._task_records else word
+            for word in message.split(" ")
+        )
         # Every change of the spec clears the update status, and the updater then sets it again.
         begins = "continues with the new spec" if service.is_scaled_during_update else "begins"
         sentence = {
@@ -364,6 +376,17 @@ class ServiceNarrator:
             self._add_line(record.t, sentence)
         if was_updating or service.updating:
             self._report_scaling(service, record.t)
+
+    def _identify_task(self, id: str) -> str:
+        """Describe a task so that it can't be mistaken for another task of its slot."""
+        record = self._task_records[id]
+        name, details = format_task_name(record), f"id {id[:SHORT_ID_LENGTH]}"
+        if record.get("slot") is None:
+            name = str(record.get("service"))
+        elif self._newest_tasks[name] != id:
+            details += ", an earlier task of this slot"
+        node = record.get("assigned")
+        return f"{name} on {node} ({details})" if node else f"{name} ({details})"
 
     def _report_scaling(self, service: _ServiceState, t: Instant) -> None:
         """Report a new replica count from the spec, since task counts vary during an update."""

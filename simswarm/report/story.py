@@ -29,7 +29,12 @@ from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
-from simswarm.report.service_story import SecretNarrator, ServiceNarrator, describe_convergence
+from simswarm.report.service_story import (
+    SecretNarrator,
+    ServiceNarrator,
+    describe_convergence,
+    format_task_name,
+)
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -43,7 +48,7 @@ MAX_REPEATS = 5
 RECENT_INDEXES = 10_000
 """The number of recent Raft indexes kept to count the changes that a forced new cluster loses."""
 ATTRIBUTION_WINDOW: Duration = SECOND
-"""The first sentence within this time after a scenario event is attributed to that event."""
+"""The first sentence within this time after an event, or its response, is attributed to it."""
 COMMANDS = filter_action_keys(lambda action: action.story == "response")
 """The scenario actions that are Docker commands, and take effect only when a manager responds."""
 REPORTED_BY_EFFECT = filter_action_keys(lambda action: action.story != "event")
@@ -102,6 +107,8 @@ class Story:
         self._no_leader_line: Line | None = None
         self._event = ""
         self._event_at: Instant = -1
+        self._responded_at: Instant = -1
+        """The time at which a command of the latest event last succeeded."""
         self._concurrent_events: dict[str, None] = {}
         """Events that issued commands at the same time, so that the cause of a line is ambiguous.
         """
@@ -116,6 +123,8 @@ class Story:
         self._nodes: set[str] = set()
         self._up = self._raft_alone
         self._repeat_counts: dict[str, int] = {}
+        self._kill_times: dict[str, Instant] = {}
+        """Task → the time at which the engine sent SIGKILL to its container."""
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
         self._outages = OutageNarrator(self._add_line)
@@ -154,6 +163,7 @@ class Story:
             "traffic.state": self._outages.on_record,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
+            "engine.container": self._on_container_action,
             "engine.health": self._services.on_health,
             "application.needs": self._services.on_unreachable_dependency,
             "application.overloaded": self._services.on_overload,
@@ -211,6 +221,19 @@ class Story:
     def _on_oom_kill(self, record: TraceRecord) -> None:
         key = f"memory {record.get('service')} {record.get('cause')}"
         self._add_line_with_repeat_limit(record.t, key, describe_oom_kill(record))
+
+    def _on_container_action(self, record: TraceRecord) -> None:
+        """Report a SIGKILL that completes a stop. A forced removal has no `stop` record."""
+        task, action = str(record.get("task")), record.get("action")
+        if action == "kill":
+            self._kill_times[task] = record.t
+        elif action == "stop" and task in self._kill_times:
+            text = (
+                f"{format_task_name(record)} is killed on {record.node}: "
+                "it didn't exit within its stop grace period"
+            )
+            key = f"kill {record.get('service')}"
+            self._add_line_with_repeat_limit(self._kill_times.pop(task), key, text, "")
 
     def _on_gossip_member_change(self, record: TraceRecord) -> None:
         """Report when the first node declares a peer dead, and when all have readmitted it."""
@@ -292,7 +315,12 @@ class Story:
             pass  # several simultaneous commands could be the cause, so none is named
         elif self._event and 0 <= t - self._event_at <= ATTRIBUTION_WINDOW:
             remark, self._event = f"event {self._event}", ""
+        elif self._event and self._follows_late_response(t):
+            remark, self._event = f"event {self._event} at {self._event_at / SECOND:.1f}s", ""
         insort(self.lines, Line(t, text, remark), key=attrgetter("t"))
+
+    def _follows_late_response(self, t: Instant) -> bool:
+        return self._event_at < self._responded_at <= t <= self._responded_at + ATTRIBUTION_WINDOW
 
     def _add_editable_line(self, t: Instant) -> Callable[[str], None]:
         """Add a line whose text may still change."""
@@ -357,6 +385,8 @@ class Story:
             text, event = f"{command}: {reason}", str(record.get("event") or "")
             self._concurrent_events.pop(event, None)
             self._add_line_with_repeat_limit(record.t, f"call {command}", text, event)
+        elif record.get("event") == self._event:
+            self._responded_at = record.t
 
     def _on_invariant_violation(self, record: TraceRecord) -> None:
         text = f"{record.get('name')} is violated: {record.get('message')}"
@@ -486,7 +516,7 @@ class Story:
         count = self._services.count_tasks_on_node(subject)
         tasks = "its task" if count == 1 else f"its {count} tasks"
         descriptions = {
-            "drain": f"is drained: {tasks} must stop immediately" if count else "is drained",
+            "drain": f"is drained: Swarm tells {tasks} to stop" if count else "is drained",
             "pause": f"gets no new tasks and keeps {tasks}" if count else "gets no new tasks",
             "active": "accepts tasks again; rescheduled tasks don't move back",
         }
@@ -671,7 +701,7 @@ def describe_link_fault(record: TraceRecord) -> str:
         effects.insert(0, f"+{format_span(record.get('latency'))}{jitter}")
     effects += describe_link_extras(record)
     scope = describe_affected_traffic(record)
-    return f"links degrade{scope}, {' to '.join(ends)}: {', '.join(effects)}"
+    return f"links degrade{scope}, {' to '.join(ends)}: {', '.join(effects) or 'no loss or delay'}"
 
 
 def _describe_partition(record: TraceRecord) -> str:

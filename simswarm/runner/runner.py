@@ -298,11 +298,15 @@ class ScenarioRunner:
             secret_driver = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
             world.install_secret_driver(name, secret_driver)
         self.simulation.traffic.prepare(has_single_requests=scenario.cluster.requests)
+        self._prepare_time_origin()
         world.mark_origin()
         first = self._build_deploy_requests()
         if first is not None:
             self.simulation.clients.ask(first)
         self.simulation.on_swarm_up()
+
+    def _prepare_time_origin(self) -> None:
+        """Do what must directly precede t = 0, whenever it is set or moved; nothing by default."""
 
     def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
         return wait_for_gossip(self.world, self.simulation.view, on_wait)
@@ -328,6 +332,7 @@ class ScenarioRunner:
                 progress(world.t, 0)
             self._run_world_until(world.t + POLL_INTERVAL)
         self._unsettled_gossip = None  # being ready includes gossip
+        self._prepare_time_origin()
         simulation.copy.pause_nodes()
         simulation.move_origin(world.t)
         services = sorted(simulation.view.committed.services_by_name.items())

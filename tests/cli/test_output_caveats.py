@@ -69,3 +69,22 @@ def test_the_story_says_when_an_exit_is_reported_late(events, is_late):
     finished = simswarm.run(f"{SWARM}{image}\nuntil: 20s\nevents: {events}\n")
     exits = [line.text for line in finished.story_lines() if "fails on w1" in line.text]
     assert ("reported only now" in exits[0]) is is_late
+
+
+@pytest.mark.slow
+def test_shrink_does_not_deny_that_a_remaining_operation_is_needed(output_after_run):
+    scenario = CRASH.replace("crash: w1", "drain: w1")
+    output = output_after_run(scenario, "shrink", "last")
+    assert "Every event is necessary" in output
+    assert "normal operations" in output
+    assert "without any fault" not in output
+
+
+@pytest.mark.parametrize("command", ["explain last task web.1", "view last"])
+@pytest.mark.parametrize(
+    ("at", "message"), [("6s", "the run ends at 5 s"), ("-1s", "must not be negative")]
+)
+def test_a_time_outside_the_run_is_refused(output_after_run, capsys, command, at, message):
+    output_after_run(CRASH, "--version")
+    assert run([*command.split(), "--at", at]) == 2
+    assert message in capsys.readouterr().err

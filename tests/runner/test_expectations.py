@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+import simswarm
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult
-from simswarm.runner.expectations.checks import build_checkers, measure_count
+from simswarm.runner.expectations.checks import build_checkers
+from simswarm.runner.expectations.counts import measure_count
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.targets import Resolver
@@ -592,3 +594,17 @@ def test_a_window_is_complete_once_its_slowest_request_has_ended(stage, ends, ve
     assert stage.monitor.is_awaiting_requests(stage.view.now) is not ends
     found = stage.end(13)
     assert (found.verdict, found.partial) == (verdict, not ends)
+
+
+@pytest.mark.slow
+def test_an_election_after_the_deadline_is_not_measured_if_none_was_needed():
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "cluster: {managers: 3, workers: 0}\n"
+        "events: [{id: follower, at: 5s, crash: m3, for: 5s}, {at: 20s, crash: leader}]\n"
+        "expect: [leader_elected: {after: follower, within: 5s}]\n"
+        "until: 60s\n"
+    )
+    (result,) = run.expectations
+    assert (result.verdict, result.measured) == ("pass", None)
+    assert "no election was needed" in result.message

@@ -20,9 +20,9 @@ expect: [{converged: {after: grow, within: LIMIT}}]
 
 @pytest.mark.parametrize(
     ("limit", "verdict", "has_remark"),
-    [("3s", "fail", True), ("100ms", "fail", False), ("20s", "pass", False)],
+    [("3s", "fail", True), ("100ms", "fail", True), ("20s", "pass", False)],
 )
-def test_only_a_failure_after_a_timely_period_has_the_remark(limit, verdict, has_remark):
+def test_only_a_failure_has_the_remark(limit, verdict, has_remark):
     (result,) = simswarm.run(SCENARIO.replace("LIMIT", limit)).result["expectations"]
     remark = r"first converged at 1\.\d s, but that lasted only 3\.\d s of the 5 s of `stable`"
     assert result["verdict"] == verdict

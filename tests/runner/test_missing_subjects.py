@@ -34,7 +34,7 @@ def check(expectation: str):
     ("template", "name", "typo"),
     [
         ("placement: {service: NAME, never: workers}", "web", "wbe"),
-        ("spread: {service: NAME, by: node, max_difference: 1}", "web", "wbe"),
+        ("spread: {service: NAME, by: node, during: 0s..2s}", "web", "wbe"),
         ("running: {service: NAME, at_most: 0}", "web", "wbe"),
         ("running: {service: web, image: 'NAME', at_most: 0}", "web:1", "wbe:1"),
         ("placement: {service: web, never: labels.disk==NAME}", "ssd", "sdd"),
@@ -42,6 +42,11 @@ def check(expectation: str):
         ("availability: {service: NAME, min: 100%, during: 0s..2s}", "web", "wbe"),
         ("availability: {service: NAME, max_downtime: 1m}", "web", "wbe"),
         ("exposure: {secret: NAME, only: managers}", "token", "tokne"),
+        ("never: \"time > 4.0 && services.web.image == 'NAME'\"", "web:1", "wbe:1"),
+        ("never: \"services.web.images['NAME'] > 1\"", "web:1", "wbe:1"),
+        ("never: \"time > 4.0 && services.web.secrets.token == 'NAME'\"", "token", "tokne"),
+        ("never: \"services.web.secrets.NAME != 'token'\"", "token", "tokne"),
+        ("never: \"tasks['NAME'].state == 'failed'\"", "web.1", "web.11"),
     ],
 )
 def test_a_misspelled_name_leaves_the_expectation_undecided(template, name, typo):

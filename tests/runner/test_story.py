@@ -290,7 +290,7 @@ def test_drain_says_how_many_tasks_must_leave():
         (*on("w1", **{"from": "drain", "to": "active"}), 7.0),
     )
     assert [line for line in lines if line.startswith("w")][-3:] == [
-        "w1 is drained: its 2 tasks must stop immediately",
+        "w1 is drained: Swarm tells its 2 tasks to stop",
         "w2 gets no new tasks and keeps its task",
         "w1 accepts tasks again; rescheduled tasks don't move back",
     ]
@@ -329,7 +329,7 @@ def test_tasks_have_names_in_messages_of_updates():
         task(1, "running"),
         ("m1", "service.update", {"service": "web", "to": "paused", "message": "because of t1"}),
     )
-    assert "update of web is paused: because of web.1" in lines
+    assert "update of web is paused: because of web.1 on w1 (id t1)" in lines
 
 
 def waits(number: int, error: str, service: str = "web") -> tuple:

@@ -29,3 +29,11 @@ def test_an_unknown_key_gets_the_key_of_the_same_meaning(line, unknown, meant):
     assert f"unknown key '{unknown}'" in problem.message
     assert problem.hint == f"did you mean '{meant}'?"
     assert (problem.line, problem.column) == (2, line.index(unknown) + 1)
+
+
+def test_a_value_that_only_loosely_resembles_a_choice_gets_all_choices():
+    with pytest.raises(ScenarioErrors) as raised:
+        load_scenario("simswarm: 1\nexpect: [update: {service: web, state: rolled_back}]\n")
+    (problem,) = raised.value.problems
+    assert problem.hint.startswith("one of: ")
+    assert "rollback_completed" in problem.hint

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.runner.expectations.checks import must_stay_in_bounds
+from simswarm.runner.expectations.counts import must_stay_in_bounds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario, expect
 from simswarm.swarm.base.time import Duration

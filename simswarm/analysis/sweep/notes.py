@@ -58,7 +58,7 @@ def format_unused_setting_warnings(
 
 
 def describe_run(result: Mapping[str, Any]) -> list[str]:
-    """Return notes on a failed start, interrupted convergence, failed updates and stuck tasks."""
+    """Return notes on a failed start, misleading times, failed updates and stuck tasks."""
     notes = []
     if find_begin_failure(result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
@@ -67,6 +67,12 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
         "whose `stable` period was interrupted"
         for expectation in result["expectations"]
         if expectation.get("interrupted")
+    ]
+    notes += [
+        f"'{expectation['name']}' measured no recovery (a node fault can target "
+        "`running(SERVICE)`): the services stayed converged after the event"
+        for expectation in result["expectations"]
+        if expectation.get("undisturbed")
     ]
     for name, service in result["services"].items():
         if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):

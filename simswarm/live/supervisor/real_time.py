@@ -260,8 +260,19 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The images that the stub replaces."""
         return [] if self.task_images is None else self.task_images.stub_images
 
+    def sync_disks(self) -> None:
+        """Make everything that the hosts have written so far survive a power loss.
+
+        Raises:
+            Unavailable: a host fails to do so.
+        """
+        if self.fleet is None:
+            return
+        synced = {name: host.ask(SyncDisk(), str) for name, host in self.fleet.hosts.items()}
+        self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
+
     def use_profile(self, profile: Profile) -> None:
-        """Emulate a network profile, after measuring the hosts' LAN and syncing their disks.
+        """Emulate a network profile, after measuring the hosts' LAN.
 
         Raises:
             Unavailable: a host fails to do so.
@@ -269,8 +280,6 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         fleet = self.fleet
         if fleet is None:
             return
-        synced = {name: host.ask(SyncDisk(), str) for name, host in fleet.hosts.items()}
-        self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
         pings = {
             (source, target): fleet.hosts[source].ask(
                 MeasureRoundTrips(fleet.plan.number(target)), tuple[float, ...]

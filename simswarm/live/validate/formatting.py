@@ -119,6 +119,15 @@ def _format_run_conditions(validation: Validation) -> Iterator[str]:
             f"tolerance  {measure.text(tolerance.below)} below and "
             f"{measure.text(tolerance.above)} above, plus {tolerance.share:.0%}: {', '.join(own)}"
         )
+    if any(
+        cell.lower_bounds
+        for expectation in validation.expectations
+        for cell in (expectation.simulated, *expectation.real.values())
+    ):
+        yield (
+            "> N s      still unknown when the run ended; for `converged`, the missed deadline, "
+            "or the time waited minus `stable`"
+        )
     versions = " and ".join(validation.engine_versions) or "of an unknown version"
     yield f"engine     Docker Engine {versions}"
     yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import comb
 from typing import Literal, NamedTuple
 
-from simswarm.live.compare.evaluation import MIN_SEEDS, format_value
+from simswarm.live.compare.evaluation import MIN_SEEDS
 from simswarm.live.compare.tolerances import (
     EXACT,
     LATENCY,
@@ -30,7 +30,7 @@ from simswarm.live.compare.tolerances import (
     build_request_tolerance,
 )
 from simswarm.live.validate.runs import REAL_COLUMNS, Outcome, RealColumn, RealRun, Sample
-from simswarm.runner.expectations.checks import must_stay_in_bounds
+from simswarm.runner.expectations.counts import must_stay_in_bounds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model import expect as model
@@ -42,6 +42,8 @@ UNLIKELY = 0.01
 """The significance level below which real verdict frequencies count as mispredicted."""
 Unit = Literal["s", "%", "requests", ""]
 LOST = "the run was lost"
+MAX_EXTRA_DIGITS = 6
+"""Enough digits for the smallest difference that a tolerance doesn't put down to rounding."""
 
 
 class Measure(NamedTuple):
@@ -50,14 +52,25 @@ class Measure(NamedTuple):
     unit: Unit
     tolerance: Tolerance
 
-    def text(self, *values: float) -> str:
+    def text(self, *values: float, extra_digits: int = 0) -> str:
         """Format one value, or two values as a range, followed by the unit."""
-        is_time = self.unit == "s" and self.tolerance != LATENCY
-        digits = [f"{value:.1f}" if is_time else f"{value:.3g}" for value in values]
-        if self.unit in ("", "requests"):
-            digits = [format_value(round(value, 1)) for value in values]
+        numbers = [self._format_number(value, extra_digits) for value in values]
         unit = {"s": " s", "%": "%"}.get(self.unit, "")
-        return "..".join(dict.fromkeys(digits)) + unit
+        return "..".join(dict.fromkeys(numbers)) + unit
+
+    def describe_outlier(self, value: float, low: float, high: float) -> str:
+        """Say that a value is outside a range, with enough digits to tell it from both ends."""
+        for extra in range(MAX_EXTRA_DIGITS + 1):
+            shown = self.text(value, extra_digits=extra)
+            if shown not in [self.text(end, extra_digits=extra) for end in (low, high)]:
+                break
+        return f"{shown} is outside {self.text(low, high, extra_digits=extra)}"
+
+    def _format_number(self, value: float, extra_digits: int) -> str:
+        if self.unit == "%" or self.tolerance == LATENCY:
+            return f"{value:.{3 + extra_digits}g}"
+        decimal = f"{value:.{1 + extra_digits}f}"
+        return decimal if self.unit == "s" else decimal.rstrip("0").rstrip(".")
 
 
 @dataclass(frozen=True)
@@ -148,6 +161,11 @@ def evaluate_predictions(
         name: build_measure(expectation.check, scenario, seconds)
         for name, expectation in zip(names, scenario.expect, strict=True)
     }
+    deadlines = {
+        name: expectation.check.within / SECOND
+        for name, expectation in zip(names, scenario.expect, strict=True)
+        if isinstance(expectation.check, model.Converged) and expectation.check.within is not None
+    }
     # These are in a result only if they have failed.
     everything = [*samples, *(run.sample for run in runs)]
     implied = [
@@ -158,10 +176,16 @@ def evaluate_predictions(
     found = []
     for name, measure in (measures | dict.fromkeys(implied, Measure("", EXACT))).items():
         absent = Outcome("pass") if name in implied else Outcome("undecided", None, "not checked")
-        simulated = Cell(tuple(sample.outcomes.get(name, absent) for sample in samples))
+        deadline = deadlines.get(name, 0.0)
+        outcomes = [sample.outcomes.get(name, absent) for sample in samples]
+        simulated = Cell(tuple(_raise_lower_bound(outcome, deadline) for outcome in outcomes))
         real: dict[RealColumn, Cell] = {}
         for column in REAL_COLUMNS:
-            own = [(run, _get_outcome(run, name, absent)) for run in runs if run.column == column]
+            own = [
+                (run, _raise_lower_bound(_get_outcome(run, name, absent), deadline))
+                for run in runs
+                if run.column == column
+            ]
             if own:
                 real[column] = _compare_real_runs_to_simulation(own, simulated, measure)
             elif column in failures:
@@ -208,6 +232,16 @@ def _get_outcome(run: RealRun, name: str, absent: Outcome) -> Outcome:
     if run.lost:
         return Outcome("undecided", None, f"{LOST} ({run.lost})")
     return run.sample.outcomes.get(name, absent)
+
+
+def _raise_lower_bound(outcome: Outcome, deadline: float) -> Outcome:
+    """Return the outcome of `converged` with a lower bound of at least the deadline that it missed.
+
+    A run's own bound leaves out the last `stable` period, so it can be less than the deadline.
+    """
+    if outcome.verdict != "fail" or outcome.waited is None:
+        return outcome
+    return replace(outcome, waited=max(outcome.waited, deadline))
 
 
 def _compare_real_runs_to_simulation(
@@ -298,7 +332,7 @@ def _describe_miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure
     if measure.tolerance.allows(real.value, min(values), max(values)):
         return ""
     lowest, highest = measure.tolerance.widen(min(values), max(values))
-    return f"{measure.text(real.value)} is outside {measure.text(max(lowest, 0.0), highest)}"
+    return measure.describe_outlier(real.value, max(lowest, 0.0), highest)
 
 
 def _describe_unlikely_verdicts(real: Sequence[Outcome], simulated: Sequence[Outcome]) -> list[str]:

@@ -8,7 +8,7 @@ from statistics import median
 from simswarm.live.compare.tolerances import Tolerance
 from simswarm.live.validate.differences import Difference
 from simswarm.live.validate.prediction import Cell, Prediction
-from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, Sample
+from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import shorten_image_name
@@ -44,7 +44,19 @@ def find_likely_reasons(
     reasons = list(_describe_disturbances(runs))
     if not missed and not deciding:
         return reasons
-    times = list(_explain_timing_differences(samples, [run for run in runs if not run.lost]))
+    # Delays are offered only for the misses that a replica which is gone for good doesn't explain.
+    observed = [run for run in runs if not run.lost]
+    timed = [
+        (column, prediction)
+        for prediction in missed
+        for column, cell in prediction.real.items()
+        if cell.predicted is False
+        and not _is_due_to_lost_replica(prediction, column, samples, observed)
+    ]
+    timed_columns = {column for column, _ in timed}
+    times = _explain_timing_differences(
+        samples, [run for run in observed if run.column in timed_columns]
+    )
     columns = {fact.column for fact in deciding}
     columns |= {
         name
@@ -56,13 +68,13 @@ def find_likely_reasons(
     # Overload can't explain a run that was too fast.
     maybe_late = {fact.column for fact in deciding if not fact.is_early}
     maybe_late |= {
-        name
-        for prediction in missed
-        for name, cell in prediction.real.items()
-        if cell.predicted is False and not _is_too_fast(cell, prediction)
+        column
+        for column, prediction in timed
+        if not _is_too_fast(prediction.real[column], prediction)
     }
     reasons = [
         *_explain_invariant_and_timer_differences(deciding),
+        *_describe_lost_replicas(samples, [run for run in observed if run.column in columns]),
         *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
         *omissions,
@@ -98,6 +110,39 @@ def _explain_invariant_and_timer_differences(deciding: Sequence[Difference]) -> 
             f"{timer} differs between the simulation and the real runs, which calibration can't "
             "fix: if both had the same setting and the machine was idle, simswarm's model is wrong"
         )
+
+
+def _find_lost_replicas(samples: Sequence[Sample], run: RealRun) -> frozenset[str]:
+    """Return the services that lost a replica for good in a real run, but in no simulated run."""
+    return run.sample.abandoned.difference(*(sample.abandoned for sample in samples))
+
+
+def _is_due_to_lost_replica(
+    prediction: Prediction, column: RealColumn, samples: Sequence[Sample], runs: Sequence[RealRun]
+) -> bool:
+    """Return True if a column's failures all have a lost replica, and none was merely late."""
+    failed = [
+        (run, outcome)
+        for run in runs
+        if run.column == column
+        and (outcome := run.sample.outcomes.get(prediction.name))
+        and outcome.verdict == "fail"
+    ]
+    is_duration = prediction.measure.unit == "s"
+    if not failed or (is_duration and any(outcome.value is not None for _, outcome in failed)):
+        return False
+    return all(_find_lost_replicas(samples, run) for run, _ in failed)
+
+
+def _describe_lost_replicas(samples: Sequence[Sample], runs: Sequence[RealRun]) -> Iterator[str]:
+    for column in REAL_COLUMNS:
+        own = [run for run in runs if run.column == column]
+        if services := {name for run in own for name in _find_lost_replicas(samples, run)}:
+            yield (
+                f"{column}: Swarm didn't replace a task of {', '.join(sorted(services))} that had "
+                "ended, unlike in every simulated run: compare how the task ended with the "
+                "`restart_policy`"
+            )
 
 
 def _explain_timing_differences(

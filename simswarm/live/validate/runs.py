@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
@@ -19,6 +20,7 @@ from simswarm.runner.results.result import Json, serialize_expectation
 from simswarm.runner.runner import measure_durations_past_end, play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.swarm.agent.task import UNHEALTHY
 
 SEEDS_PER_JOB = 5
 RealColumn = Literal["live", "docker"]
@@ -49,6 +51,8 @@ class Sample:
     """The invariants that were broken, each with its first violation."""
     history: History
     spans: tuple[Span, ...]
+    abandoned: frozenset[str] = frozenset()
+    """The services that lacked a replica at the end, which Swarm wasn't going to replace."""
 
 
 @dataclass(frozen=True)
@@ -157,7 +161,25 @@ def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sa
         for invariant in result["invariants"]
         if invariant["violations"]
     }
-    return Sample(outcomes, broken, history, spans)
+    return Sample(outcomes, broken, history, spans, find_abandoned_services(result))
+
+
+def find_abandoned_services(result: Json) -> frozenset[str]:
+    """Return the services with too few tasks at the end of a run, because one wasn't replaced.
+
+    Swarm creates a replacement before its restart delay, so waiting longer wouldn't have helped.
+    Services with unhealthy tasks are left out, because a slow start may be what ended those.
+    """
+    found = set()
+    for name, service in result["services"].items():
+        tasks = service.get("tasks", ())
+        is_job = "completed" in service
+        if is_job or any(UNHEALTHY in task["error"] for task in tasks):
+            continue
+        desired = Counter(task["desired_state"] for task in tasks)
+        if desired["shutdown"] and desired["ready"] + desired["running"] < service["replicas"]:
+            found.add(name)
+    return frozenset(found)
 
 
 def _parse_outcome(expectation: Json) -> Outcome:

@@ -14,7 +14,7 @@ Invariants:
     I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
         was exceeded in that part is still a failure.
 
-The concrete checkers are in `checks.py`, and `monitor.py` schedules them.
+`checks.py` lists the concrete checkers, and `monitor.py` schedules them.
 """
 
 from __future__ import annotations
@@ -69,6 +69,8 @@ class ExpectationResult(Value, frozen=True):
     """The kind of failure, if the expectation can fail in several ways. Shrinking preserves it."""
     interrupted: bool = False
     """True if a stable period ended too soon to count, so `measured` refers to a later one."""
+    undisturbed: bool = False
+    """True if the services stayed converged after the event, so `measured` is not a recovery."""
 
 
 class ExpectationChecker:
@@ -128,6 +130,10 @@ class ExpectationChecker:
     def is_measuring(self) -> bool:
         """Return True if a longer run could complete a duration that is still being measured."""
         return False
+
+    def explain_doubtful_pass(self) -> str:
+        """Return the reason why a pass would prove nothing, or an empty string."""
+        return ""
 
     def count_in_flight_requests(self, end_of_run: Instant) -> int:
         """Count the in-flight requests that the verdict depends on if the run ends at this time."""

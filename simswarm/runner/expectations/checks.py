@@ -1,18 +1,13 @@
 """Implements a checker for each kind of expectation; `CHECKERS` maps kinds to checker classes.
 
-`running`, `spread`, `placement` and `exposure` measure one number and compare it with bounds:
-throughout a window, by a deadline, or at the end of the run. They count tasks that are committed as
-running, or (`seen_by: engines`) healthy containers that really run. Behind a partition the two
-differ.
-
-`availability`, `converged` and `data_kept` are implemented in their own modules.
+`availability`, `converged` and `data_kept` are implemented in their own modules, and `running`,
+`spread`, `placement` and `exposure` in `counts.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
-from typing import Any
 
 from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.checker import (
@@ -23,19 +18,22 @@ from simswarm.runner.expectations.checker import (
     seconds,
 )
 from simswarm.runner.expectations.converged import ConvergedChecker
+from simswarm.runner.expectations.counts import (
+    ReachesBoundsChecker,
+    StaysInBoundsChecker,
+    must_stay_in_bounds,
+)
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.state.gossip_tables import describe_first_difference
-from simswarm.runner.state.ground_truth import LeaderChange, runs_image
+from simswarm.runner.state.ground_truth import LeaderChange
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.moments import Finally, Window
+from simswarm.scenario.grammar.moments import Finally
 from simswarm.scenario.model import expect as model
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.model.image_names import normalize_image_reference
-from simswarm.swarm.model.specs import Availability
 
 
 def build_checkers(
@@ -51,182 +49,6 @@ def build_checkers(
             checker_class = ReachesBoundsChecker
         checkers.append(checker_class(view, resolver, expectation, name))
     return checkers
-
-
-def must_stay_in_bounds(check: model.Check) -> bool:
-    """Return True if a count must stay within its bounds, False if it must reach them in time."""
-    timing = (getattr(check, "after", None), getattr(check, "within", None))
-    return getattr(check, "during", None) is not None or timing == (None, None)
-
-
-# ── numbers with bounds ──────────────────────────────────────────────────────────────────────
-
-
-def measure_count(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
-    """Return the current value of the count that an expectation checks, or None if undefined."""
-    match check:
-        case model.Running(service=service, image=name):
-            image = None if name is None else normalize_image_reference(name)
-            if check.seen_by == "engines":
-                return view.truth.count(service, image)
-            known = view.committed.services_by_name.get(service)
-            if known is None:
-                return 0
-            if image is None:
-                return known.running
-            counts = known.images.items()
-            return sum(count for actual, count in counts if runs_image(actual, image))
-        case model.Spread():
-            return _compute_imbalance(check, view)
-        case model.Placement():
-            allowed = None if check.only is None else resolver.nodes(check.only)
-            banned = () if check.never is None else resolver.nodes(check.never)
-            running = _count_running_by_node(check, view)
-            return sum(
-                count
-                for id, count in running.items()
-                if (name := view.committed.node_name(id)) in banned
-                or (allowed is not None and name not in allowed)
-            )
-        case model.Exposure():
-            # managers have everything in their encrypted stores; they count where they run a task
-            key = ("secret", check.secret) if check.secret else ("config", check.config or "")
-            secret_holders: Iterable[str] = view.truth.secret_holders.get(key, ())
-            allowed = resolver.nodes(check.only) if secret_holders else ()
-            return sum(name not in allowed for name in secret_holders)
-    raise AssertionError("this kind of expectation has no count to measure")
-
-
-def _count_running_by_node(
-    check: model.Spread | model.Placement, view: ClusterView
-) -> dict[str, int]:
-    """Return the number of a service's running tasks on each node, keyed by node id."""
-    if check.seen_by == "engines":
-        nodes = view.committed.nodes.items()
-        counts = {
-            id: view.truth.count_healthy_on_node(check.service, facts.node.name)
-            for id, facts in nodes
-        }
-        return {id: count for id, count in counts.items() if count}
-    service = view.committed.services_by_name.get(check.service)
-    return {} if service is None else service.per_node
-
-
-def _compute_imbalance(check: model.Spread, view: ClusterView) -> int | None:
-    """Return the largest difference in running tasks between nodes, or between label values.
-
-    Only nodes that are up and active are counted.
-    """
-    running = _count_running_by_node(check, view)
-    by = check.by
-    counts: dict[str, int] = {}
-    for id, known in view.committed.nodes.items():
-        node = known.node
-        place = node.name if by == "node" else label(node.spec.labels, by.removeprefix("labels."))
-        if place is None:
-            continue
-        if not known.is_down and node.spec.availability == Availability.ACTIVE:
-            counts.setdefault(place, 0)
-        if place in counts:
-            counts[place] += running.get(id, 0)
-    return max(counts.values()) - min(counts.values()) if counts else None
-
-
-def get_bounds(check: Any) -> model.Bounds:
-    """Return the lower and upper bounds that an expectation sets for its count."""
-    if isinstance(check, model.Running):
-        return model.get_task_count_bounds(check)
-    return model.Bounds(None, check.max_difference if isinstance(check, model.Spread) else 0)
-
-
-class ReachesBoundsChecker(EventuallyChecker):
-    """Checks that a count is within its bounds by a deadline."""
-
-    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Check whether the measured count is within its bounds."""
-        value = measure_count(self.check, self.view, self.resolver)
-        if value is None or not get_bounds(self.check).holds(value):
-            return None
-        return now, f"{value} after "
-
-    def describe_failure(self) -> str:
-        """Return a failure message with the current count and its expected bounds."""
-        return (
-            f"{measure_count(self.check, self.view, self.resolver)}, not {get_bounds(self.check)},"
-        )
-
-
-class StaysInBoundsChecker(AlwaysChecker):
-    """Checks that a count stays within its bounds throughout a window."""
-
-    _first_value = _worst = 0
-    _worst_at: Instant = 0
-    _violated_since: Instant | None = None
-    """The start of the current violation; None while the bounds hold."""
-    _violated_for: Duration = 0
-    """The total duration of earlier violations."""
-    _first_violated_at: Instant | None = None
-
-    @property
-    def window(self) -> Window | None:
-        """The time window to check; `running` and `spread` default to the end of the run."""
-        if self.check.during is None and isinstance(self.check, model.Running | model.Spread):
-            return Finally()
-        return super().window
-
-    def evaluate(self, now: Instant) -> None:
-        """Track the worst value, and the time spent out of bounds."""
-        value = measure_count(self.check, self.view, self.resolver)
-        if value is None:
-            return
-        limits = get_bounds(self.check)
-        if not self.has_evaluated or limits.margin(value) < limits.margin(self._worst):
-            self._worst, self._worst_at = value, now
-        if not self.has_evaluated:
-            self.has_evaluated, self._first_value = True, value
-        if limits.holds(value):
-            self._end_violation(now)
-        elif self._violated_since is None:
-            self._violated_since = now
-            if self._first_violated_at is None:
-                self._first_violated_at = now
-
-    def is_broken(self) -> bool:
-        """Return True if the measured count has violated its bounds."""
-        return self._violated_since is not None
-
-    def close(self, now: Instant) -> None:
-        """End any ongoing violation, and pass unless a verdict has already been set."""
-        _, end = self.span
-        self._end_violation(now if end is None else min(end, now))
-        if self.verdict is None:
-            self.decide("pass", now, "")
-
-    def _end_violation(self, now: Instant) -> None:
-        if self._violated_since is not None:
-            self._violated_for += now - self._violated_since
-            self._violated_since = None
-
-    def describe(self) -> None:
-        """Report the worst value and, after a failure, the duration of the violations."""
-        limits = get_bounds(self.check)
-        margin = limits.margin(self._worst)
-        self.measured, self.margin = self._worst, float(margin)
-        value = str(self._worst)
-        if self.verdict == "fail":
-            if self._first_value != self._worst:
-                value = f"{self._first_value} -> {value}"
-            value += f" at {seconds(self._worst_at)}"
-            value += f" for {seconds(self._violated_for)}" if self._violated_for else ""
-        self.message = f"{value} ({limits}, margin {margin})"
-
-    def final_outcome(self) -> ExpectationResult:
-        """Return the result, and say if the violations began before the worst value."""
-        outcome, first = self.outcome(), self._first_violated_at
-        if outcome.verdict != "fail" or first is None or self._worst_at - first < SECOND:
-            return outcome
-        remark = f"the duration covers all violations from {seconds(first)}"
-        return replace(outcome, message=f"{outcome.message}; {remark}")
 
 
 # ── conditions ───────────────────────────────────────────────────────────────────────────────
@@ -391,6 +213,8 @@ class LeaderElectedChecker(EventuallyChecker):
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Find the first election whose winner hasn't stepped down at once."""
+        if self.verdict == "pass":
+            return None  # No election was needed by the deadline, so a later one is unrelated.
         change = next((change for change in self._list_elections() if not _is_brief(change)), None)
         if change is None:
             return None

@@ -27,6 +27,7 @@ from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.durations import LONGEST
+from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.model.expect import Expectation
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
@@ -133,6 +134,22 @@ class StabilityTracker:
             parts.append("a node that can reach the leader is not ready yet")
         return ", ".join(parts) or "not stable for the entire monitoring period"
 
+    def describe_hidden_wait(self) -> str:
+        """Return what convergence waits for although all tasks run, or an empty string."""
+        view, selected = self._view, self._get_selected_services() or ()
+        for service in selected:
+            if service.is_job and view.is_settled(service):
+                continue
+            running = min(service.up_to_date, view.count_running_containers(service))
+            if service.is_job or service.updating or running < service.desired:
+                return ""
+        for service in selected:
+            if not view.is_settled(service):
+                is_missing = view.committed.find_nodes_missing_task(service)
+                return "" if is_missing else f"a surplus task of {service.name} to stop"
+        node = view.find_unready_node()
+        return "" if node is None else f"{node} to become ready"
+
     def describe_outdated_tasks(self) -> list[str]:
         """Return a remark for each service whose count of tasks omits some that are running."""
         remarks = []
@@ -185,8 +202,12 @@ class ConvergedChecker(EventuallyChecker):
         self.stable_for = self._span.monitor
         self._interrupted_period = ""
         """The description of the first stable period that began in time, but was too short."""
-        self._is_interrupted = False
-        """True if any stable period was too short, even one that began after the deadline."""
+        self._any_interrupted_period = ""
+        """The same for a period of at least a second, even one that began after the deadline."""
+        self._last_wait = ""
+        """The last obstacle to convergence, if the story doesn't show it."""
+        self._undisturbed_until: Instant | None = None
+        """The time of the verdict, if the services had stayed converged since the event."""
         self._remarks: list[str] = []
 
     def observe(self, now: Instant) -> None:
@@ -199,21 +220,34 @@ class ConvergedChecker(EventuallyChecker):
         self.stable_for = self._span.monitor
         if since is not None and self._span.since is None and self.measured is None:
             self._note_interrupted_period(since, now)
+        if self._span.since is None and self.is_measuring():
+            self._last_wait = self._span.describe_hidden_wait()
         if self.verdict != "undecided":
             super().observe(now)
+        if self.measured == 0 and self._has_stayed_converged(now):
+            self._undisturbed_until = now
+
+    def _has_stayed_converged(self, now: Instant) -> bool:
+        """Return True if the stable period spans the event, and no node with tasks was lost."""
+        after, since, start = self.check.after, self._span.since, self.start
+        if not isinstance(after, AfterEvent) or since is None or start is None:
+            return False
+        return since <= start - after.delay < now and not self._span.is_delayed
 
     def _note_interrupted_period(self, since: Instant, now: Instant) -> None:
         # A period that began earlier only shows that the awaited event hadn't taken effect yet.
         began_after_start = self.start is not None and since > self.start
         if not (began_after_start and 0 < now - since < self.stable_for):
             return
+        description = (
+            f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "
+            f"of the {format_duration_limit(self.stable_for)} of `stable`"
+        )
         # A new leader needs a moment to mark all nodes as unknown, which isn't a convergence.
-        self._is_interrupted |= now - since >= SECOND
+        if now - since >= SECOND and not self._any_interrupted_period:
+            self._any_interrupted_period = description
         if self.verdict is None and not self._interrupted_period:
-            self._interrupted_period = (
-                f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "
-                f"of the {format_duration_limit(self.stable_for)} of `stable`"
-            )
+            self._interrupted_period = description
 
     def outcome(self) -> ExpectationResult:
         """Return the result; a failure mentions a stable period that was too short."""
@@ -223,11 +257,23 @@ class ConvergedChecker(EventuallyChecker):
         return outcome
 
     def final_outcome(self) -> ExpectationResult:
-        """Return the result, with remarks on the task counts in a failure's message."""
-        outcome = replace(self.outcome(), interrupted=self._is_interrupted)
+        """Return the result, with remarks that explain the task counts and the measured time."""
+        outcome = replace(self.outcome(), interrupted=bool(self._any_interrupted_period))
         if self.is_overruled:
             return outcome
-        return replace(outcome, message="; ".join([outcome.message, *self._remarks]))
+        parts = [outcome.message, *self._remarks]
+        if self.verdict == "fail" and outcome.interrupted and not self._interrupted_period:
+            parts.append(self._any_interrupted_period)
+        if self._last_wait and self.measured and self.start is not None:
+            converged_at = self.start + round(float(self.measured) * SECOND)
+            parts.append(f"waited until {seconds(converged_at)} for {self._last_wait}")
+        if self._undisturbed_until is not None:
+            outcome = replace(outcome, undisturbed=True)
+            parts.append(
+                "the services stayed converged after the event "
+                f"(never disturbed up to {seconds(self._undisturbed_until)})"
+            )
+        return replace(outcome, message="; ".join(parts))
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the services' convergence time, once the monitoring period has passed."""

@@ -9,6 +9,7 @@ At the end, a verdict is replaced if a precondition of the expectation wasn't me
     requests weren't measured           undecided, if its condition or an event's counts them
     a split brain outdated the state    undecided, if it reads the managers' state at that time
     a thing that it names never existed undecided, unless it has failed
+    it had no task to check             likewise, as when it read a view that no leader updates
 
 A run can continue past its end until the requests of all windows have completed. During that time,
 checkers observe only these requests.
@@ -28,7 +29,7 @@ from simswarm.runner.expectations.checker import (
     ExpectationResult,
     Verdict,
 )
-from simswarm.runner.expectations.checks import ReachesBoundsChecker
+from simswarm.runner.expectations.counts import ReachesBoundsChecker
 from simswarm.runner.expectations.missed_requests import find_unmeasured_reason
 from simswarm.runner.expectations.stale_state import find_stale_state_reason
 from simswarm.runner.expectations.subjects import find_missing_subjects
@@ -155,7 +156,7 @@ class ExpectationMonitor:
                 checker.overrule("undecided", unfinished[id])
         if checker.verdict == "pass":
             missing = find_missing_subjects(checker.check, self._view.committed)
-            if reason := next(missing, None):
+            if reason := next(missing, "") or checker.explain_doubtful_pass():
                 checker.overrule("undecided", reason)
         self._report_verdict(checker)
 

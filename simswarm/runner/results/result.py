@@ -72,6 +72,8 @@ def serialize_expectation(outcome: ExpectationResult) -> Json:
         del entry["partial"]
     if not outcome.interrupted:
         del entry["interrupted"]
+    if not outcome.undisturbed:
+        del entry["undisturbed"]
     return entry
 
 

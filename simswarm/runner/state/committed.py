@@ -24,6 +24,7 @@ from dataclasses import dataclass, field
 
 from simswarm.docker.update_states import format_update_state, is_rollback_overwritten
 from simswarm.scenario.copied_constraints import split_constraint
+from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
@@ -108,6 +109,14 @@ class ServiceFacts:
     def is_job(self) -> bool:
         """True if the service is a job, whose tasks run to completion."""
         return self.service.job is not None
+
+    @property
+    def secrets_by_file(self) -> dict[str, str]:
+        """The names of the secrets in the current spec, by their files in `/run/secrets`."""
+        return {
+            (secret.file or secret.name).removeprefix(SECRETS_DIRECTORY): secret.name
+            for secret in self.service.spec.task.container.secrets
+        }
 
     @property
     def update(self) -> UpdateStatus | None:
@@ -203,6 +212,10 @@ class CommittedState:
     """The names of all secrets so far."""
     config_names: dict[str, None] = field(default_factory=dict)
     """The names of all configs so far."""
+    secret_files: dict[str, None] = field(default_factory=dict)
+    """The files in `/run/secrets` that any service has or has had."""
+    slot_names: dict[str, None] = field(default_factory=dict)
+    """The display names of all tasks so far, such as `web.2`."""
     labels: dict[tuple[str, str], None] = field(default_factory=dict)
     """The key and value of each label that any node has or has had."""
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
@@ -334,6 +347,7 @@ class CommittedState:
         self.services_by_name[service.spec.name] = facts
         self.service_names[service.spec.name] = None
         self.images[service.spec.task.container.image] = None
+        self.secret_files.update(dict.fromkeys(facts.secrets_by_file))
         for text in service.spec.task.placement.constraints:
             key, _, value = split_constraint(text)
             if key == "node.ip" or (key == "node.id" and value.lower() not in self._node_ids):
@@ -389,6 +403,8 @@ class CommittedState:
             if not deleted:
                 service.tasks[task.id] = task
                 self._update_service_counters(service, task, 1)
+        if old is None and not deleted:
+            self.slot_names[self.slot_name(task)] = None
         if old is not None or deleted:
             self._update_node_counters(old if old is not None else task, -1)
         if not deleted:

@@ -22,7 +22,6 @@ from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import count_false_tombstones, describe_first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
-from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.model.image_names import normalize_image_reference
 from simswarm.swarm.model.objects import Task, TaskState
 
@@ -143,19 +142,12 @@ def _get_service_image(service: ServiceFacts) -> str:
     return service.service.spec.task.container.image
 
 
-def _count_tasks_by_image(view: ClusterView, service: ServiceFacts) -> dict[str, int]:
+def _count_tasks_by_image(view: ClusterView, service: ServiceFacts) -> OpenMapping:
     counts: dict[str, int] = {}
     for image, count in service.images.items():
         name = normalize_image_reference(strip_image_digest(image))
         counts[name] = counts.get(name, 0) + count
-    return counts
-
-
-def _get_secrets_by_file(view: ClusterView, service: ServiceFacts) -> dict[str, str]:
-    return {
-        (secret.file or secret.name).removeprefix(SECRETS_DIRECTORY): secret.name
-        for secret in service.service.spec.task.container.secrets
-    }
+    return OpenMapping(counts, lambda image: counts.get(image, 0))
 
 
 _SERVICE: dict[str, Compute] = {
@@ -177,7 +169,7 @@ _SERVICE: dict[str, Compute] = {
     "digest": lambda view, service: _get_service_image(service).partition("@")[2],
     "versions": lambda view, service: view.truth.count_versions(service.name),
     "images": _count_tasks_by_image,
-    "secrets": _get_secrets_by_file,
+    "secrets": lambda view, service: service.secrets_by_file,
     "max_per_zone": _count_max_tasks_per_zone,
     "min_per_zone": _count_min_tasks_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),

@@ -232,15 +232,20 @@ class ClusterView:
         )
 
     def is_cluster_ready(self) -> bool:
-        """Return True if there is a working leader and every node that can reach it is ready.
+        """Return True if there is a working leader and every node that can reach it is ready."""
+        return self.has_working_leader() and self.find_unready_node() is None
+
+    def find_unready_node(self) -> str | None:
+        """Return the name of a node that can reach the leader but is not ready, if there is one.
 
         A node that lost its disk rejoins as a new node; its old object stays down and is ignored.
         """
         known = self.committed
-        return self.has_working_leader() and not any(
-            known.find_node(name := facts.node.name) is facts and self._can_reach_leader(name)
-            for facts in known.not_ready.values()
-        )
+        for facts in known.not_ready.values():
+            name = facts.node.name
+            if known.find_node(name) is facts and self._can_reach_leader(name):
+                return name
+        return None
 
     def explain_unrecoverable(self) -> str:
         """Return an explanation if too many managers' disks are lost or damaged to regain a quorum.

@@ -3,7 +3,8 @@
     nodes.m1.status == 'ready'             'ready' != nodes[name].status
     nodes.m1.status in ['ready', 'down']   services.web.update_state.startsWith('rollback')
 
-`references.py` uses the result to refuse literals that no value of the variable can match.
+`references.py` uses the result to refuse literals that no value of the variable can match,
+and the runner uses it to find the images and secrets that a condition names.
 """
 
 from __future__ import annotations

@@ -102,7 +102,9 @@ class Translator:
         if kind == "literal_error":
             words = re.findall(r"'([^']*)'|(\d+)", str(context["expected"]))
             known = [text or number for text, number in words]
-            hint = did_you_mean(str(value), known) or "one of: " + ", ".join(known)
+            # Suggest only for a likely typo: a loose match may have the wrong meaning.
+            suggestion = did_you_mean(str(value), known, min_similarity=0.7)
+            hint = suggestion or "one of: " + ", ".join(known)
             return "E104", f"{describe_value(value)} is not a valid value here", hint
         if kind in _LIMITS:
             name, relation = _LIMITS[kind]

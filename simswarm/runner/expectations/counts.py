@@ -1,0 +1,335 @@
+"""Checks the expectations that count tasks: `running`, `spread`, `placement` and `exposure`.
+
+Each measures one number and compares it with bounds: throughout a window, by a deadline, or at the
+end of the run. They count tasks that are committed as running, or (`seen_by: engines`) healthy
+containers that really run. Behind a partition the two differ.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from simswarm.runner.expectations.checker import (
+    AlwaysChecker,
+    EventuallyChecker,
+    ExpectationResult,
+    seconds,
+)
+from simswarm.runner.state.ground_truth import runs_image
+from simswarm.runner.state.targets import Resolver
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.grammar.moments import Finally, Window
+from simswarm.scenario.model import expect as model
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.model.image_names import normalize_image_reference
+from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.specs import Availability
+
+
+def must_stay_in_bounds(check: model.Check) -> bool:
+    """Return True if a count must stay within its bounds, False if it must reach them in time."""
+    timing = (getattr(check, "after", None), getattr(check, "within", None))
+    return getattr(check, "during", None) is not None or timing == (None, None)
+
+
+def measure_count(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
+    """Return the current value of the count that an expectation checks, or None if undefined."""
+    match check:
+        case model.Running(service=service, image=name):
+            image = None if name is None else normalize_image_reference(name)
+            if check.seen_by == "engines":
+                return view.truth.count(service, image)
+            known = view.committed.services_by_name.get(service)
+            if known is None:
+                return 0
+            if image is None:
+                return known.running
+            counts = known.images.items()
+            return sum(count for actual, count in counts if runs_image(actual, image))
+        case model.Spread() | model.Placement():
+            return _measure_distribution(check, _count_running_by_node(check, view), view, resolver)
+        case model.Exposure():
+            return len(_list_forbidden_holders(check, view, resolver))
+    raise AssertionError("this kind of expectation has no count to measure")
+
+
+def _count_running_by_node(
+    check: model.Spread | model.Placement, view: ClusterView
+) -> dict[str, int]:
+    """Return the number of a service's running tasks on each node, keyed by node id."""
+    if check.seen_by == "engines":
+        nodes = view.committed.nodes.items()
+        counts = {
+            id: view.truth.count_healthy_on_node(check.service, facts.node.name)
+            for id, facts in nodes
+        }
+        return {id: count for id, count in counts.items() if count}
+    service = view.committed.services_by_name.get(check.service)
+    return {} if service is None else service.per_node
+
+
+def _count_starting_by_node(service_name: str, view: ClusterView) -> Counter[str]:
+    """Return the number of a service's tasks that each node is about to run, keyed by node id.
+
+    Tasks that the scheduler hasn't looked at yet have an empty key.
+    """
+    service = view.committed.services_by_name.get(service_name)
+    tasks = () if service is None else service.tasks.values()
+    return Counter(
+        task.node_id
+        for task in tasks
+        if task.desired_state <= TaskState.RUNNING
+        and task.status.state < TaskState.RUNNING
+        and (task.node_id or not task.status.error)  # An error means that no node is suitable.
+    )
+
+
+def _measure_distribution(
+    check: model.Spread | model.Placement,
+    tasks_by_node: Mapping[str, int],
+    view: ClusterView,
+    resolver: Resolver,
+) -> int | None:
+    """Return the imbalance of these tasks, or the number of those that are on forbidden nodes."""
+    if isinstance(check, model.Spread):
+        return _compute_imbalance(check, tasks_by_node, view)
+    return sum(_count_misplaced_tasks(check, tasks_by_node, view, resolver).values())
+
+
+def _count_misplaced_tasks(
+    check: model.Placement, tasks_by_node: Mapping[str, int], view: ClusterView, resolver: Resolver
+) -> Counter[str]:
+    """Return the number of tasks on each forbidden node, keyed by node name."""
+    allowed = None if check.only is None else resolver.nodes(check.only)
+    banned = () if check.never is None else resolver.nodes(check.never)
+    misplaced = Counter[str]()
+    for id, count in tasks_by_node.items():
+        name = view.committed.node_name(id)
+        if name in banned or (allowed is not None and name not in allowed):
+            misplaced[name] += count
+    return misplaced
+
+
+def _list_forbidden_holders(
+    check: model.Exposure, view: ClusterView, resolver: Resolver
+) -> list[str]:
+    """Return the nodes outside `only` that hold a secret or config.
+
+    Managers have everything in their encrypted stores, so they count only where they run a task.
+    """
+    key = ("secret", check.secret) if check.secret else ("config", check.config or "")
+    holders: Iterable[str] = view.truth.secret_holders.get(key, ())
+    allowed = resolver.nodes(check.only) if holders else ()
+    return [name for name in holders if name not in allowed]
+
+
+def _list_forbidden_nodes(check: model.Check, view: ClusterView, resolver: Resolver) -> list[str]:
+    """Return the nodes that currently violate a `placement` or an `exposure`."""
+    match check:
+        case model.Placement():
+            running = _count_running_by_node(check, view)
+            return sorted(_count_misplaced_tasks(check, running, view, resolver))
+        case model.Exposure():
+            return sorted(_list_forbidden_holders(check, view, resolver))
+        case _:
+            return []
+
+
+def _compute_imbalance(
+    check: model.Spread, tasks_by_node: Mapping[str, int], view: ClusterView
+) -> int | None:
+    """Return the largest difference in tasks between nodes, or between label values.
+
+    Only groups with a node that is up and active are counted. The nodes without the label form a
+    group too, as they do for the scheduler, but only while they have a task.
+    """
+    key = check.by.removeprefix("labels.")
+    counts = Counter[str | None]()
+    groups: dict[str | None, None] = {}
+    for id, known in view.committed.nodes.items():
+        node = known.node
+        group = node.name if check.by == "node" else label(node.spec.labels, key)
+        counts[group] += tasks_by_node.get(id, 0)
+        is_active = not known.is_down and node.spec.availability == Availability.ACTIVE
+        if is_active and group is not None:
+            groups[group] = None
+    if not groups:
+        return None
+    if counts[None]:
+        groups[None] = None
+    sizes = [counts[group] for group in groups]
+    return max(sizes) - min(sizes)
+
+
+def _has_no_task_to_check(check: model.Check, view: ClusterView) -> bool:
+    """Return True if a `spread` or a `placement` holds only because the service runs no task."""
+    if not isinstance(check, model.Spread | model.Placement):
+        return False
+    return not _count_running_by_node(check, view)
+
+
+def _explain_frozen_count(check: model.Check, view: ClusterView, resolver: Resolver) -> str:
+    """Return an explanation if the managers can't record that a count has left its bounds."""
+    if not isinstance(check, model.Running | model.Spread | model.Placement):
+        return ""
+    if check.seen_by == "engines" or view.has_working_leader():
+        return ""
+    actual = measure_count(check.model_copy(update={"seen_by": "engines"}), view, resolver)
+    if actual is None or get_bounds(check).holds(actual):
+        return ""
+    return (
+        f"the managers have no leader, so their view is out of date: the engines report {actual}, "
+        f"not {get_bounds(check)}; add `seen_by: engines` to check the containers"
+    )
+
+
+def get_bounds(check: Any) -> model.Bounds:
+    """Return the lower and upper bounds that an expectation sets for its count."""
+    if isinstance(check, model.Running):
+        return model.get_task_count_bounds(check)
+    return model.Bounds(None, check.max_difference if isinstance(check, model.Spread) else 0)
+
+
+class ReachesBoundsChecker(EventuallyChecker):
+    """Checks that a count is within its bounds by a deadline."""
+
+    _frozen_count = ""
+
+    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
+        """Check whether the measured count is within its bounds."""
+        value = measure_count(self.check, self.view, self.resolver)
+        if value is None or not get_bounds(self.check).holds(value) or self._explain_transition():
+            return None
+        self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
+        return now, f"{value} after "
+
+    def _explain_transition(self) -> str:
+        """Return the reason why the current distribution of tasks doesn't count, if there is one.
+
+        A task that moves from one forbidden node to another runs nowhere for a moment.
+        """
+        check, view = self.check, self.view
+        if not isinstance(check, model.Spread | model.Placement):
+            return ""
+        if _has_no_task_to_check(check, view):
+            return f"no task of {check.service} was running"
+        starting = _count_starting_by_node(check.service, view)
+        if "" in starting:
+            return f"tasks of {check.service} were still waiting for the scheduler"
+        tasks = starting + Counter(_count_running_by_node(check, view))
+        value = _measure_distribution(check, tasks, view, self.resolver)
+        if value is None or get_bounds(check).holds(value):
+            return ""
+        return f"{value} with the tasks that were starting, not {get_bounds(check)},"
+
+    def describe_failure(self) -> str:
+        """Return a failure message with the current count and its expected bounds."""
+        value, bounds = measure_count(self.check, self.view, self.resolver), get_bounds(self.check)
+        if value is not None and not bounds.holds(value):
+            return f"{value}, not {bounds},"
+        return self._explain_transition() or f"still not {bounds}"
+
+    def on_deadline_missed(self, now: Instant) -> None:
+        """Fail, unless no node has the label by which a `spread` groups the nodes."""
+        if measure_count(self.check, self.view, self.resolver) is None:
+            self.decide("undecided", now, f"no active node has a value for '{self.check.by}'")
+        else:
+            super().on_deadline_missed(now)
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the count was within its bounds only in an outdated view."""
+        return self._frozen_count
+
+
+class StaysInBoundsChecker(AlwaysChecker):
+    """Checks that a count stays within its bounds throughout a window."""
+
+    _first_value = _worst = 0
+    _worst_at: Instant = 0
+    _violated_since: Instant | None = None
+    """The start of the current violation; None while the bounds hold."""
+    _violated_for: Duration = 0
+    """The total duration of earlier violations."""
+    _first_violated_at: Instant | None = None
+    _forbidden_nodes: Sequence[str] = ()
+    """The nodes that caused the worst value of a `placement` or an `exposure`."""
+    _has_checked_task = False
+    _frozen_count = ""
+
+    @property
+    def window(self) -> Window | None:
+        """The time window to check; `running` and `spread` default to the end of the run."""
+        if self.check.during is None and isinstance(self.check, model.Running | model.Spread):
+            return Finally()
+        return super().window
+
+    def evaluate(self, now: Instant) -> None:
+        """Track the worst value, and the time spent out of bounds."""
+        value = measure_count(self.check, self.view, self.resolver)
+        if value is None:
+            return
+        limits = get_bounds(self.check)
+        if not self.has_evaluated or limits.margin(value) < limits.margin(self._worst):
+            self._worst, self._worst_at = value, now
+            self._forbidden_nodes = _list_forbidden_nodes(self.check, self.view, self.resolver)
+        if not self._has_checked_task:
+            self._has_checked_task = not _has_no_task_to_check(self.check, self.view)
+        self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
+        if not self.has_evaluated:
+            self.has_evaluated, self._first_value = True, value
+        if limits.holds(value):
+            self._end_violation(now)
+        elif self._violated_since is None:
+            self._violated_since = now
+            if self._first_violated_at is None:
+                self._first_violated_at = now
+
+    def is_broken(self) -> bool:
+        """Return True if the measured count has violated its bounds."""
+        return self._violated_since is not None
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if there was no task to check, or if the view was outdated at the end."""
+        if not self._has_checked_task:
+            return f"no task of {self.check.service} was running, so there was nothing to check"
+        return self._frozen_count
+
+    def close(self, now: Instant) -> None:
+        """End any ongoing violation, and pass unless a verdict has already been set."""
+        _, end = self.span
+        self._end_violation(now if end is None else min(end, now))
+        if self.verdict is None:
+            self.decide("pass", now, "")
+
+    def _end_violation(self, now: Instant) -> None:
+        if self._violated_since is not None:
+            self._violated_for += now - self._violated_since
+            self._violated_since = None
+
+    def describe(self) -> None:
+        """Report the worst value and, after a failure, the duration of the violations."""
+        limits = get_bounds(self.check)
+        margin = limits.margin(self._worst)
+        self.measured, self.margin = self._worst, float(margin)
+        value = str(self._worst)
+        if self.verdict == "fail":
+            if self._first_value != self._worst:
+                value = f"{self._first_value} -> {value}"
+            value += f" at {seconds(self._worst_at)}"
+            value += f" for {seconds(self._violated_for)}" if self._violated_for else ""
+        self.message = f"{value} ({limits}, margin {margin})"
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with the forbidden nodes and the start of the violations."""
+        outcome, first = self.outcome(), self._first_violated_at
+        if outcome.verdict != "fail" or first is None:
+            return outcome
+        parts = [outcome.message]
+        if self._forbidden_nodes:
+            parts.append(f"found on {', '.join(self._forbidden_nodes)}")
+        if self._worst_at - first >= SECOND:
+            parts.append(f"the duration covers all violations from {seconds(first)}")
+        return replace(outcome, message="; ".join(parts))

@@ -1,0 +1,62 @@
+"""A run explains a convergence time that its story alone would make misleading."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.analysis.sweep.notes import describe_run
+from simswarm.report.story import Story
+
+pytestmark = pytest.mark.slow
+
+
+def run_event(event, *, after="it", loss="0%", replicas=6, managers=5, seed=1, until=None):
+    return simswarm.run(
+        "simswarm: 1\nbegin: converged\n"
+        f"cluster: {{managers: {managers}, workers: 2}}\n"
+        "stack:\n  services:\n    api:\n      image: blog/api:1\n      networks: [default]\n"
+        f"      deploy: {{replicas: {replicas}, update_config: {{parallelism: 6, delay: 5s}}}}\n"
+        f"events: [{{id: noise, at: 1s, link: {{loss: {loss}}}}}, {{id: it, at: 5s, {event}}}]\n"
+        f"expect: [{{converged: {{after: {after}, within: 60s}}}}]\n",
+        seed,
+        until=until,
+    )
+
+
+def test_the_crash_of_an_idle_worker_is_not_reported_as_a_recovery():
+    run = run_event("crash: w1", replicas=3)
+    (converged,) = run.expectations
+    assert "stayed converged after the event (never disturbed up to 10.0 s)" in converged.message
+    (note,) = describe_run(run.result)
+    assert "running(SERVICE)" in note
+    assert not any(line.text.endswith(": ") for line in Story().tell(run.records))
+
+
+@pytest.mark.parametrize(
+    ("event", "after"), [("crash: w1", "it+60s"), ("pause: w1, for: 2s", "it")]
+)
+def test_services_that_were_hit_are_not_called_undisturbed(event, after):
+    run = run_event(event, after=after, replicas=7)
+    (converged,) = run.expectations
+    assert converged.measured == 0
+    assert "stayed converged" not in converged.message
+    assert describe_run(run.result) == []
+
+
+def test_convergence_names_the_node_that_registered_last():
+    run = run_event("crash: leader")
+    (converged,) = run.expectations
+    *_, last = (record for record in run.records if record.kind == "node.state")
+    node = last.get("subject")
+    assert f"waited until {last.t / 1e9:.1f} s for {node} to become ready" in converged.message
+
+
+def test_a_slow_update_names_its_event_its_short_stable_period_and_its_last_wait():
+    update = "update: {service: api, image: 'blog/api:2'}"
+    run = run_event(update, loss="60%", managers=3, seed=4, until=300)
+    (converged,) = run.expectations
+    assert "but that lasted only" in converged.message
+    assert "for a surplus task of api to stop" in converged.message
+    remarks = {line.text: line.remark for line in Story().tell(run.records)}
+    assert remarks["update of api begins"] == "event it at 5.0s"

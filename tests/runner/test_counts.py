@@ -1,0 +1,73 @@
+"""An expectation that counts tasks passes only if the count says something about the service."""
+
+import pytest
+
+import simswarm
+
+LABELS = "nodes: {w1: {labels: {rack: a}}, w2: {labels: {rack: b}}}"
+
+
+def check(expectation: str, *events: str, constraint: str = "node.role==worker", replicas: int = 1):
+    deploy = f"{{replicas: {replicas}, placement: {{constraints: ['{constraint}']}}}}"
+    run = simswarm.run(
+        "simswarm: 1\n"
+        f"cluster: {{managers: 1, workers: 3, {LABELS}}}\n"
+        f"stack: {{services: {{web: {{image: 'web:1', deploy: {deploy}}}}}}}\n"
+        f"events: [{', '.join(events)}]\n"
+        f"expect: [{expectation}]\n"
+        "until: 25s\n"
+    )
+    (result,) = run.expectations
+    return result
+
+
+@pytest.mark.parametrize(
+    ("constraint", "verdict"), [("node.hostname==w3", "fail"), ("node.role==worker", "pass")]
+)
+def test_nodes_without_the_label_form_a_group_while_they_run_tasks(constraint, verdict):
+    spread = "spread: {service: web, by: labels.rack, max_difference: 0}"
+    assert check(spread, constraint=constraint, replicas=3).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    "expectation", ["placement: {service: web, only: w1}", "spread: {service: web, by: node}"]
+)
+def test_a_service_without_tasks_has_no_distribution_to_check(expectation):
+    result = check(expectation, constraint="node.labels.rack==c")
+    assert result.verdict == "undecided"
+    assert "no task of web was running" in result.message
+
+
+def test_a_spread_with_a_deadline_waits_for_the_tasks():
+    spread = "spread: {service: web, by: node, within: 10s}"
+    assert check(spread, constraint="node.hostname==w1", replicas=3).verdict == "fail"
+    assert check(spread, replicas=3).verdict == "pass"
+
+
+@pytest.mark.parametrize(("allowed", "verdict"), [("w3", "fail"), ("[w2, w3]", "pass")])
+def test_a_placement_with_a_deadline_follows_a_task_that_moves(allowed, verdict):
+    result = check(
+        f"placement: {{service: web, only: {allowed}, after: drain, within: 10s}}",
+        "{at: 0s, drain: w2}",
+        "{at: 5s, activate: w2}",
+        "{id: drain, at: 10s, drain: w1}",
+        replicas=2,
+    )
+    assert result.verdict == verdict
+
+
+def test_a_failed_placement_names_the_forbidden_node():
+    result = check("placement: {service: web, only: w1}", constraint="node.hostname==w2")
+    assert (result.verdict, result.message.rpartition("; ")[2]) == ("fail", "found on w2")
+
+
+@pytest.mark.parametrize("timing", ["", "during: down..end", "after: down + 1s, within: 5s"])
+@pytest.mark.parametrize(("crashed", "verdict"), [("all", "undecided"), ("m1", "pass")])
+def test_managers_without_a_leader_cannot_confirm_that_tasks_run(timing, crashed, verdict):
+    running = f"running: {{service: web, exactly: 1, {timing}}}"
+    assert check(running, f"{{id: down, at: 10s, crash: {crashed}}}").verdict == verdict
+
+
+def test_an_image_without_tasks_has_a_count_of_zero():
+    update = "{at: 5s, update: {service: web, image: 'web:2'}}"
+    assert check("at_end: \"services.web.images['web:1'] == 0\"", update).verdict == "pass"
