@@ -12,10 +12,11 @@ Invariants:
         restarts.
     I3. No container gets extra privileges on the host unless the user has allowed it, regardless of
         where the request came from (`container_settings.py`).
+    I4. A container's exit is reported once, and before the outcome of the command that stopped it.
 
 Source: Docker Engine API 1.41; moby daemon/cluster/executor/container/controller.go (Start waits
-for health; an unhealthy container is stopped). Queues and deadlines are implemented in `engine.py`,
-and reading logs in `logs.py`.
+for health; an unhealthy container is stopped, and its exit code decides how the task ends). Queues
+and deadlines are implemented in `engine.py`, and reading logs in `logs.py`.
 """
 
 from __future__ import annotations
@@ -172,6 +173,7 @@ class DockerEngine(QueuedEngine):
         self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
         self._stream: _EventStream | None = None
         self._starting: dict[str, asyncio.Future[Outcome]] = {}
+        self._containers_with_reported_exit: set[str] = set()
         self._cpus: int = 0
         self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = (
             _get_empty_container_networks
@@ -216,8 +218,8 @@ class DockerEngine(QueuedEngine):
                     return await self._create_container(config)
                 case StartContainer(container, task, files):
                     return await self._start_container(container, task, files)
-                case StopContainer(container, grace=grace):
-                    return await self._stop_container(container, grace)
+                case StopContainer(container, task, grace):
+                    return await self._stop_container(container, task, grace)
                 case RemoveContainer(container, task):
                     return await self._remove_container(container, task)
                 case ListContainers():
@@ -350,9 +352,14 @@ class DockerEngine(QueuedEngine):
         state = await self._inspect_container_state(container)
         return Failed(_format_engine_error(error), exit_code=state["ExitCode"])
 
-    async def _stop_container(self, container: str, grace: Duration) -> Outcome:
+    async def _stop_container(self, container: str, task: str, grace: Duration) -> Outcome:
         seconds = -(-grace // SECOND)
         await self._call_in_thread(self._client.stop, container, timeout=seconds)
+        if container not in self._containers_with_reported_exit:
+            # Events use another connection, so the response can overtake the `die` event (I4).
+            state = await self._inspect_container_state(container)
+            if state["Status"] in ("exited", "dead"):
+                self._report_exit(container, task, state["ExitCode"])
         return Done(container=container)
 
     async def _remove_container(self, container: str, task: str) -> Outcome:
@@ -393,7 +400,9 @@ class DockerEngine(QueuedEngine):
             if code is not None:
                 error = f"task: non-zero exit ({code})"
                 self._resolve_pending_start(container, Failed(error, exit_code=code))
-                self.report_event(ContainerDied(container, config.task, code))
+                self._report_exit(container, config.task, code)
+            elif action == "destroy":
+                self._containers_with_reported_exit.discard(container)
         elif action == "kill" and labels.get("signal") == "9":
             self.sink.record_engine_action("kill", config, None)
         elif action == "health_status: healthy":
@@ -405,6 +414,11 @@ class DockerEngine(QueuedEngine):
                 self._resolve_pending_start(container, Failed("unhealthy container"))
             else:
                 self.report_event(ContainerUnhealthy(container, config.task))
+
+    def _report_exit(self, container: str, task: str, exit_code: int) -> None:
+        if container not in self._containers_with_reported_exit:
+            self._containers_with_reported_exit.add(container)
+            self.report_event(ContainerDied(container, task, exit_code))
 
     def _resolve_pending_start(self, container: str, outcome: Outcome) -> None:
         health_result = self._starting.get(container)
