@@ -136,7 +136,7 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
             f"{folder}: this sweep measured nothing; add an expectation such as `converged`, "
             "or list expectations under `sweep.measure`"
         )
-    name = metric or table.measures[0]
+    name = table.resolve_name(metric) if metric else table.measures[0]
     if name not in table.measures:
         measured = ", ".join(table.measures)
         raise InvalidUsage(f"--metric {name}: expected a metric of this sweep ({measured})")

@@ -1,6 +1,6 @@
 """Plots a measurement against a parameter: the median of the runs, in a 10th-90th percentile band.
 
-A quantile has no value if too many runs are censored. The line or the band then has a gap. The
+A quantile has no value if it depends on a censored run. The line or the band then has a gap. The
 numbers of censored runs (`> 55 s`) and of runs without a value are shown above the plot, where they
 hide no data.
 
@@ -168,7 +168,9 @@ def _draw_ranges(
     lows, highs = _compute_quantiles(points, 0.1), _compute_quantiles(points, 0.9)
     if is_ordered:
         axes.fill_between(list(points), lows, highs, color=colour, alpha=0.15, lw=0)
-    known = {index for index, high in enumerate(highs) if not isnan(high)}
+    known = {
+        index for index, high in enumerate(highs) if not isnan(high) and not isnan(lows[index])
+    }
     for index, position in enumerate(points):
         is_in_band = is_ordered and (index - 1 in known or index + 1 in known)
         if index in known and not is_in_band:

@@ -1,15 +1,15 @@
 """Samples of durations, and plots of their distribution (ECDF).
 
 If a run ended before a leader was elected, the duration is known only to be longer than the run.
-Such values are right-censored: they count towards the sample size, and the distribution function
-(Kaplan-Meier) stays below 1.
+Such values are right-censored. They count towards the sample size, but nothing is estimated for
+them: a run is often censored because it is stuck, so the other runs say nothing about it.
 
-Source: E. Kaplan, P. Meier, 1958; E. Wilson, 1927, for proportions.
+Source: E. Wilson, 1927, for proportions.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
@@ -56,33 +56,25 @@ class Sample(Value, frozen=True):
         return len(self.reached) + len(self.waited)
 
     def curve(self) -> tuple[list[float], list[float]]:
-        """Return the distribution function: times in seconds, and cumulative fractions of runs."""
-        reached, censored = Counter(self.reached), Counter(self.waited)
-        instants = sorted(reached.keys() | censored.keys())
-        shares: list[float] = []
-        # between two censored values, the function grows by the same step for every run
-        start, at_risk, done = 0.0, self.size, 0
-        for instant in instants:
-            done += reached[instant]
-            shares.append(start + (1 - start) * done / at_risk)
-            if censored[instant]:
-                start, at_risk, done = shares[-1], at_risk - done - censored[instant], 0
-        return instants, shares
+        """Return times in seconds, and the fraction of runs known to take at most each time."""
+        reached = Counter(self.reached)
+        instants = sorted({*self.reached, *self.waited})
+        counts = accumulate(reached[instant] for instant in instants)
+        return instants, [count / self.size for count in counts]
 
     def quantile(self, share: float) -> float | None:
-        """Return the quantile for the fraction `share`, or None if too few runs have a value."""
+        """Return the quantile for `share`, or None if it depends on a censored run's true value."""
         if not self.reached:
             return None
-        instants, shares = self.curve()
-        # a share of 0.9 of 10 runs must give the 9th, although 9/10 is not exact
-        position = bisect_left(shares, share - 1e-12)
-        return instants[position] if position < len(instants) else None
+        lowest = _select_nearest_rank(self.reached + self.waited, share)
+        highest = _select_nearest_rank(self.reached + (inf,) * len(self.waited), share)
+        return lowest if lowest == highest else None
 
     def quantile_bound(self, share: float) -> float | None:
         """Return a lower bound for a censored quantile, or None if it is not censored."""
         if not self.waited or self.quantile(share) is not None:
             return None
-        return sorted(self.reached + self.waited)[ceil(share * self.size - 1e-9) - 1]
+        return _select_nearest_rank(self.reached + self.waited, share)
 
     def format_quantile(self, share: float, digits: int = 2) -> str:
         """Format a quantile as `12.34`, as `> 55 s` if censored, or as `-` if there are no runs."""
@@ -178,6 +170,13 @@ def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[Limit]) -> 
     return max([*known, *bounds, *(limit.value for limit in limits)], default=0.0)
 
 
+def _select_nearest_rank(values: Sequence[float], share: float) -> float:
+    """Return the smallest value that at least the fraction `share` of the values don't exceed."""
+    # A share of 0.07 of 100 values must give the 7th, although the product is slightly above 7.
+    rank = max(1, ceil(share * len(values) - 1e-9))
+    return sorted(values)[rank - 1]
+
+
 def _find_confidence_rank(size: int, share: float, risk: float) -> int:
     """Return the rank of the order statistic that is a lower confidence limit of a quantile.
 
@@ -209,7 +208,7 @@ def ecdf(
 ) -> Drawing:
     """Plot the empirical cumulative distribution function of each sample.
 
-    A curve with censored runs ends in an arrowhead, and is not drawn beyond their lower bounds.
+    A curve rises only for exact values. With censored runs, it ends below 1 in an arrowhead.
 
     Args:
         title: The title of the figure.
@@ -237,7 +236,7 @@ def ecdf(
         axes.step(
             *corners, where="post", color=colour, linestyle=dash, linewidth=width, label=label
         )
-        if sample.waited and shares[-1] < 1:
+        if sample.waited:
             axes.plot(corners[0][-1], shares[-1], ">", color=colour)
         censored = Counter(sample.waited)
         rows += [

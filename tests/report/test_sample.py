@@ -31,6 +31,23 @@ def test_censored_runs_keep_the_curve_below_one(values, never):
     assert sample.quantile(1.0) is None
 
 
+def test_a_censored_run_gives_no_weight_to_the_runs_that_recovered():
+    sample = Sample((20.17,), (18.9,))
+    assert sample.summary.startswith("p50 > 18.9 s  p90 > 20.1 s  p99 > 20.1 s")
+    assert sample.curve() == ([18.9, 20.17], [0, 0.5])
+
+
+@given(st.lists(seconds, max_size=9), st.lists(st.tuples(seconds, seconds), min_size=1, max_size=9))
+def test_a_quantile_holds_whatever_the_censored_values_are(values, censored):
+    sample = Sample(tuple(values), tuple(bound for bound, _ in censored))
+    truth = Sample((*values, *(bound + rest for bound, rest in censored)))
+    for share in (0.1, 0.5, 0.9):
+        if sample.quantile(share) is None:
+            assert sample.quantile_bound(share) <= truth.quantile(share)
+        else:
+            assert sample.quantile(share) == truth.quantile(share)
+
+
 def test_the_share_interval_is_wilsons():
     low, high = compute_wilson_interval(8, 10)
     assert (round(low, 4), round(high, 4)) == (0.4902, 0.9433)

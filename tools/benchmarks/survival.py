@@ -7,7 +7,8 @@ detection, would make the result too optimistic. Therefore:
 
 - the mean is the maximum-likelihood estimate for a constant hazard per second (or per hunt): the
   total time divided by the number of findings, with the exact interval for such counts;
-- the median and the curve are those of Kaplan and Meier.
+- the median and the shares are those of Kaplan and Meier. Unlike in a sweep, their assumption
+  holds: a search is stopped by its budget, whatever it would have found next.
 
 Source: Kaplan, Meier, "Nonparametric Estimation from Incomplete Observations" (1958); Lawless,
 Statistical Models and Methods for Lifetime Data (exponential lifetimes with censoring); Clopper,
@@ -62,8 +63,14 @@ def mean(searches: Sequence[Search]) -> Mean:
 def median(searches: Sequence[Search]) -> float:
     """Return Kaplan and Meier's median; infinite if fewer than half of the searches found
     something."""
-    found = sample(searches).quantile(0.5)
-    return math.inf if found is None else found
+    from scipy.stats import CensoredData, ecdf
+
+    times = sample(searches)
+    if not times.reached:
+        return math.inf
+    curve = ecdf(CensoredData(uncensored=times.reached, right=times.waited)).cdf
+    # The curve is a product of fractions, so it can miss one half by a rounding error.
+    return float(min(curve.quantiles[curve.probabilities >= 0.5 - 1e-12], default=math.inf))
 
 
 def sample(searches: Sequence[Search]) -> Sample:

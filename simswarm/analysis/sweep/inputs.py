@@ -25,7 +25,7 @@ from simswarm.runner.results.assumptions import (
     format_image_key,
 )
 from simswarm.runner.sim_settings import build_simulated_image
-from simswarm.scenario.assumptions import DEFAULT_NETWORK_KEY, Assumption
+from simswarm.scenario.assumptions import DEFAULT_NETWORK_KEY, HEALTH_CHECK, Assumption
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
@@ -229,7 +229,7 @@ def _convert_assumption_to_input(
     assumption: Assumption, scenario: Scenario, usage: Usage
 ) -> Input | SkippedInput:
     key, value = assumption.key, assumption.value
-    if key == DEFAULT_NETWORK_KEY:
+    if key in (DEFAULT_NETWORK_KEY, HEALTH_CHECK):
         return SkippedInput(key, assumption.reason)
     if key.startswith("cluster.") and not key.startswith("cluster.node."):
         return SkippedInput(key, "the stack can't run without this setting")

@@ -16,6 +16,7 @@ from typing import Any
 
 from simswarm.files.problems import did_you_mean
 from simswarm.files.userfiles import open_file
+from simswarm.runner.expectations.availability import DOWN_AT_END, DOWN_AT_WINDOW_END
 from simswarm.runner.journal import Journal, Row
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.variables import find_used_variables
@@ -73,6 +74,19 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
         "`running(SERVICE)`): the services stayed converged after the event"
         for expectation in result["expectations"]
         if expectation.get("undisturbed")
+    ]
+    notes += [
+        f"'{expectation['name']}' counts as 0 s because no election was needed"
+        for expectation in result["expectations"]
+        if expectation["kind"] == "leader_elected"
+        and expectation["verdict"] == "pass"
+        and expectation["measured"] is None
+    ]
+    notes += [
+        f"'{expectation['name']}' covers only part of an outage: the service was {remark}"
+        for expectation in result["expectations"]
+        for remark in (DOWN_AT_END, DOWN_AT_WINDOW_END)
+        if remark in expectation["message"]
     ]
     for name, service in result["services"].items():
         if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):

@@ -35,7 +35,10 @@ from simswarm.report.sample import (
 from simswarm.runner.journal import Row
 from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.swarm.base.words import plural
+
+_MEASURE_ENDINGS = ("", ".censored", ".waited", ".partial")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -53,6 +56,8 @@ class Table:
       a censored time, otherwise `nan`;
     - `extended_until`: the `until` in seconds that repeats a run which was extended to measure a
       time, otherwise `nan`.
+
+    If a measure is named after an expectation's kind, the expectation's name also refers to it.
     """
 
     name: str
@@ -68,8 +73,7 @@ class Table:
     @property
     def columns(self) -> tuple[str, ...]:
         """The names of all columns."""
-        endings = ("", ".censored", ".waited", ".partial")
-        measured = [name + ending for name in self.measures for ending in endings]
+        measured = [name + ending for name in self.measures for ending in _MEASURE_ENDINGS]
         last = ("simulated_seconds", "events", "digest", "error", "extended_until")
         return ("cell", *self.grid, "seed", "verdict", *measured, *last)
 
@@ -85,15 +89,37 @@ class Table:
     def __getitem__(self, key: NDArray[np.bool_]) -> Table: ...
     def __getitem__(self, key: str | NDArray[np.bool_]) -> NDArray[Any] | Table:
         if isinstance(key, str):
-            if key not in self.columns:
+            column = self.resolve_name(key)
+            if column not in self.columns:
                 raise KeyError(_format_unknown_name("column", key, self.columns))
-            return self._build_column(key)
+            return self._build_column(column)
         mask = np.asarray(key)
         if mask.dtype != np.bool_ or mask.shape != (len(self),):
             raise TypeError(
                 f"expected a column's name or {len(self)} booleans, such as table['seed'] == 1"
             )
         return replace(self, _rows=list(compress(self._rows, mask)))
+
+    def resolve_name(self, name: str) -> str:
+        """Return the column that an expectation's name refers to; return other names unchanged.
+
+        Args:
+            name: The name of a column or of an expectation.
+
+        Returns:
+            The name of the column.
+        """
+        if name in self.columns or self._scenario is None:
+            return name
+        expectations = self._scenario.expect
+        names = derive_expectation_names(expectations)
+        for expectation, own_name in zip(expectations, names, strict=True):
+            # If another expectation has this kind as its name, the column belongs to that one.
+            if expectation.kind in self.measures and expectation.kind not in names:
+                for ending in _MEASURE_ENDINGS:
+                    if name == own_name + ending:
+                        return expectation.kind + ending
+        return name
 
     def _build_column(self, name: str) -> NDArray[Any]:
         values = [row.get(name) for row in self._rows]
@@ -130,14 +156,15 @@ class Table:
     # ── statistics ───────────────────────────────────────────────────────────────────────────
 
     def quantile(self, measure: str, share: float = 0.5) -> float:
-        """Return a quantile of a measure, using the Kaplan-Meier estimator for censored runs.
+        """Return a nearest-rank quantile of a measure.
 
         Args:
             measure: One of `measures`.
             share: The quantile's probability, strictly between 0 and 1. The default is the median.
 
         Returns:
-            The quantile (in seconds for a duration), or `inf` if too many runs are censored.
+            The quantile (in seconds for a duration), or `inf` if only a lower bound is known
+            because the quantile depends on the true value of a censored run.
 
         Raises:
             ValueError: The measure is unknown, `share` is out of range, the table is empty, or a
@@ -208,9 +235,11 @@ class Table:
     def _resolve_measure_name(self, name: str | None) -> str:
         if not self.measures:
             raise ValueError("this sweep has no measurements; list an expectation in `measure`")
-        if name is not None and name not in self.measures:
+        if name is None:
+            return self.measures[0]
+        if (measure := self.resolve_name(name)) not in self.measures:
             raise ValueError(_format_unknown_name("measure", name, self.measures))
-        return name or self.measures[0]
+        return measure
 
     def samples(self, measure: str, paths: Sequence[str]) -> dict[str, Sample]:
         """Return a sample of a measure for each combination of grid values, by label.

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from math import inf
 from statistics import fmean, median
 
-from simswarm.live.validate.prediction import Prediction
+from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import RealRun, Sample
 
 
@@ -26,7 +27,8 @@ def compute_scores(
 ) -> dict[str, Score]:
     """Score the predicted durations by category: `expectations`, `tasks`, `boots` and `all`.
 
-    Lost runs are left out. A task's time is compared with the same time of the same service.
+    Lost runs are left out, and so is an expectation whose simulated median depends on a censored
+    time. A task's time is compared with the same time of the same service.
     """
     simulated: dict[tuple[str, str], list[float]] = {}
     for span in (span for sample in samples for span in sample.spans):
@@ -42,12 +44,23 @@ def compute_scores(
 
 def _score_expectations(predictions: Sequence[Prediction]) -> Iterator[tuple[bool, float]]:
     for prediction in predictions:
-        if prediction.measure.unit == "s" and (values := prediction.simulated.values):
+        values, middle = prediction.simulated.values, _compute_known_median(prediction.simulated)
+        if prediction.measure.unit == "s" and middle is not None:
             yield from (
-                _compare_real_and_simulated_time(real, values)
+                (min(values) <= real <= max(values), abs(real - middle))
                 for cell in prediction.real.values()
                 for real in cell.values
             )
+
+
+def _compute_known_median(cell: Cell) -> float | None:
+    """Return the median, or None if it depends on the true value of a censored time."""
+    exact = [run.value for run in cell.outcomes if run.value is not None and run.waited is None]
+    bounds = [run.waited for run in cell.outcomes if run.waited is not None]
+    if not exact:
+        return None
+    lowest, highest = median(exact + bounds), median(exact + [inf] * len(bounds))
+    return lowest if lowest == highest else None
 
 
 def _compare_real_and_simulated_time(real: float, simulated: Sequence[float]) -> tuple[bool, float]:

@@ -37,6 +37,8 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
 NO_CAPACITY = "no capacity is set, so latency doesn't depend on load"
+DOWN_AT_END = "still down at the end"
+DOWN_AT_WINDOW_END = "still down when the window ended"
 
 
 class Measurement(NamedTuple):
@@ -79,6 +81,7 @@ class AvailabilityChecker(AlwaysChecker):
         """The downtime including dependencies. It is used if no flow measures the service."""
         self._is_finished = False
         self._is_down_at_end = False
+        self._was_down_at_close = False
         self._latencies: dict[str, list[Duration]] = {}
         """The sorted latencies of each flow; empty until the run has ended."""
 
@@ -148,6 +151,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def close(self, now: Instant) -> None:
         """End the current downtime, because the window has closed."""
+        measured = self._own if self._evaluated_flows else self._inferred
+        self._was_down_at_close |= measured.since is not None
         for downtime in (self._own, self._inferred):
             downtime.observe(min(now, self._period[1]), is_down=False)
 
@@ -316,7 +321,7 @@ class AvailabilityChecker(AlwaysChecker):
         outcome = super().outcome()
         if self._is_down_at_end and isinstance(self.measured, float):
             if self.check.max_downtime is not None:
-                outcome = replace(outcome, message=f"{outcome.message}; still down at the end")
+                outcome = replace(outcome, message=f"{outcome.message}; {DOWN_AT_END}")
             if self.check.measures_downtime:
                 return replace(outcome, waited=self.measured)
         if self.verdict == "fail" and isinstance(self.measured, float) and self._may_be_longer():
@@ -329,6 +334,20 @@ class AvailabilityChecker(AlwaysChecker):
         return replace(
             outcome, waited=max(flow.flow.timeout for flow in self._evaluated_flows) / 1e9
         )
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with a remark if the end of the window cut an outage short."""
+        outcome = self.outcome()
+        if self.check.max_downtime is None or self.measured is None or self.partial:
+            return outcome
+        if self.view.event_times.ends_with_run(self.window):
+            return outcome
+        if self._was_down_at_close or any(
+            monitored.failures.is_ongoing(self._period[1], monitored.flow.timeout)
+            for monitored in self._evaluated_flows
+        ):
+            return replace(outcome, message=f"{outcome.message}; {DOWN_AT_WINDOW_END}")
+        return outcome
 
     def _may_be_longer(self) -> bool:
         """Return True if the measured downtime would be longer had unmeasured requests failed."""
