@@ -32,6 +32,10 @@ class Violation(Value, frozen=True):
         return f"{self.message} ({self.at / 1e9:.3f} s)"
 
 
+class CannotCheck(Exception):
+    """Raised by a checker whose state an earlier violation has invalidated, with the reason."""
+
+
 class Invariant:
     """Base class of all invariants."""
 
@@ -100,9 +104,10 @@ def call_handler(invariant: Invariant, handler: Callable[..., None], *args: Any)
 
 def stop_invariants(invariants: Sequence[Invariant], error: Exception) -> None:
     """Disable invariants whose checker raised an exception; their result becomes unknown."""
+    is_bug = not isinstance(error, CannotCheck)
     for invariant in invariants:
-        invariant.stopped = f"{type(error).__name__}: {error}"
-        invariant.has_raised = True
+        invariant.stopped = f"{type(error).__name__}: {error}" if is_bug else str(error)
+        invariant.has_raised = is_bug
 
 
 def describe_stopped_checkers(reasons: Iterable[tuple[str, str]]) -> list[str]:

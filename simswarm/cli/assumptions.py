@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from simswarm.scenario.assumptions import (
     ARP_CACHE,
     DEFAULT_NETWORK_KEY,
+    HEALTH_CHECK,
     MEMORY_LEAK,
     Assumption,
     merge_assumption_lines,
@@ -86,6 +87,8 @@ def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
             optimistic.append("the run ends before a memory leak causes a kill (optimistic)")
         elif key == DEFAULT_NETWORK_KEY:
             optimistic.append("no default network (tasks stop 2 s sooner)")
+        elif key == HEALTH_CHECK:
+            optimistic.append("accurate health checks")
         elif key in _CLUSTER_SIZE:
             phrase = _CLUSTER_SIZE[key].format(value)
             sizes.append(re.sub(r"^(1 \w+)s\b", r"\1", phrase))  # "1 worker", not "1 workers"

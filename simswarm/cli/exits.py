@@ -53,6 +53,10 @@ class RunCrashed(Exception):
         self.saved = saved
 
 
+class PlantedBugCrashed(Exception):
+    """Raised when a scenario's planted bug aborts a run, which is a failure of that scenario."""
+
+
 def refuse_options(reason: str, options: Mapping[str, object]) -> None:
     """Raise a usage error if the user passed any of the given options, which would have no effect.
 
@@ -132,6 +136,8 @@ def _exit_with_error(error: Exception) -> NoReturn:
             _print_error_and_exit(USAGE, error.message, getattr(error, "problems", ()))
         case SimswarmError(code="failed precondition"):
             _print_error_and_exit(USAGE, f"error: {error.message}")
+        case PlantedBugCrashed():
+            _print_error_and_exit(FAILED, f"FAIL  {error}")
         case RunCrashed(cause=cause, saved=saved):
             _report_bug(cause, saved, verbose=state.verbose)
         case OSError():

@@ -109,8 +109,8 @@ def _explain_request(bundle: str, number: str) -> None:
             lines = explain_request(list(opened.records()), int(number))
     else:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)
-        records = trace_request(load_locked(opened.lock), int(number), end)
-        lines = explain_request(records, int(number))
+        scenario = load_locked(opened.lock)
+        lines = explain_request(trace_request(scenario, int(number), end), int(number), scenario)
     if lines is None:
         reason = "the request succeeded in a live run, wasn't measured, or was in flight at the end"
         raise InvalidUsage(f"request {number} was not recorded: {reason}")

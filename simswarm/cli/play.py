@@ -84,7 +84,8 @@ def play(
     """Type docker commands into a simulated cluster, crash nodes, and rewind.
 
     Opens a page with the live cluster, a prompt for each node and guided lessons. With --terminal,
-    the exit code is 1 if an invariant was violated, and 2 if a script has an unknown command.
+    the exit code is 1 if an invariant was violated or a script leaves its lesson incomplete, and 2
+    if a script has an unknown command.
 
     Example:
         simswarm play
@@ -160,7 +161,7 @@ def _run_terminal(playground: Playground, lesson: Lesson | None, *, is_script: b
         machines = ", ".join(playground.nodes)
         print_status(f"Machines: {machines}. `help` lists the commands, and Ctrl-D quits.")
         run_keyboard(terminal, playground, lesson)
-    if terminal.outcome.has_violation:
+    if terminal.outcome.has_violation or terminal.outcome.has_unfinished_lesson:
         raise typer.Exit(FAILED)
     if terminal.outcome.has_unknown_command:
         raise typer.Exit(USAGE)

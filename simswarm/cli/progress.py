@@ -51,19 +51,23 @@ def show_simulation_progress(verb: str = "simulated") -> Iterator[Callable[[int,
 
     Yields:
         A callback that takes the current and the expected final simulated time. The final time is 0
-        while the swarm is forming, and while `begin: converged` waits.
+        while the swarm is forming, and while `begin: converged` waits. The total that is shown
+        never decreases, although the expected end does when an expectation is met early.
     """
+    total = 0
 
     def columns(rich: Any) -> Any:
         return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
 
     def update(now: int, end: int) -> None:
+        nonlocal total
+        total = max(total, end)
         seconds = f"{now / 1e9:.1f}".removesuffix(".0")
         before = (
             f"waiting until the swarm has converged: {seconds} s" if now else "forming the swarm"
         )
-        line = f"{verb} {seconds} of {end / 1e9:.0f} s" if end else before
-        report(f"  {line}", description=line, completed=now if end else 0, total=max(end, 1))
+        line = f"{verb} {seconds} of {total / 1e9:.0f} s" if end else before
+        report(f"  {line}", description=line, completed=now if end else 0, total=max(total, 1))
 
     with show_progress_bar(columns, total=1) as report:
         yield update

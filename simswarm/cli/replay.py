@@ -12,8 +12,11 @@ from simswarm.cli.run import get_exit_code, parse_duration_option, run_with_prog
 from simswarm.cli.state import print_detail, print_json, print_status, put, state, warn
 
 if TYPE_CHECKING:
+    from simswarm.report.story import Line
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.run import Run
+    from simswarm.runner.runner import ScenarioRunner
+    from simswarm.runner.state.view import ClusterView
 
 
 @handle_errors
@@ -117,7 +120,8 @@ def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
     if state.format != "text":
         print_json(result)
     elif is_identical:
-        put(f"identical: {finished_run.result['events']} events, digest {finished_run.digest}")
+        steps, records = finished_run.result["events"], len(finished_run.records)
+        put(f"identical: {steps} steps, {records} trace records, digest {finished_run.digest}")
     else:
         put(f"different: the replay doesn't match {opened.path}")
         put(*format_changes(differences).splitlines())
@@ -129,9 +133,9 @@ def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
 
 def _print_swarm_state_at(scenario: Any, to: int) -> None:
     from simswarm.hunt.planting import plant_scenario_bug
-    from simswarm.report.story import Story
     from simswarm.runner.results.result import serialize_state
     from simswarm.runner.runner import ScenarioRunner
+    from simswarm.swarm.model.specs import ReplicatedJob
 
     if scenario.hunt is not None:
         raise InvalidUsage(
@@ -139,9 +143,12 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         )
     with plant_scenario_bug(scenario):
         runner = ScenarioRunner.replay_until(scenario, to, scenario.x_mutant)
+    view = runner.simulation.view
     snapshot: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
-    snapshot |= serialize_state(runner.simulation.view)
-    notes = runner.simulation.view.split_brain.list_notes()
+    snapshot |= serialize_state(view)
+    if old_nodes := _serialize_old_nodes(view):
+        snapshot["old_nodes"] = old_nodes
+    notes = view.split_brain.list_notes()
     if notes:
         snapshot["warnings"] = notes
     if state.format != "text":
@@ -149,7 +156,8 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         return
     from simswarm.cli import show
 
-    show.print_run_story(Story().tell(runner.world.trace))
+    with plant_scenario_bug(scenario):
+        show.print_run_story(_tell_story_so_far(runner))
     put(
         f"at {runner.end / 1e9:g} s, in the managers' view ('leader' and '(off)' are actual states)"
     )
@@ -159,20 +167,72 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         flags = "leader" if node["leader"] else node["role"]
         up = "" if node["up"] else "  (off)"
         put(f"  {name:<6} {flags:<8} {node['status']:<8} {node['availability']:<7}{up}")
+        for old in old_nodes:
+            if old["name"] == name:
+                columns = f"{old['role']:<8} {old['status']:<8} {old['availability']:<7}"
+                put(f"  {name:<6} {columns}  (old node {old['id']}; {name} has joined again)")
     for name, service in snapshot["services"].items():
-        put(f"  {name:<16} {service['running']}/{service['replicas']}  {service['image']}")
+        facts = view.committed.services_by_name[name]
+        count = f"{facts.running}/{facts.desired}"
+        if facts.is_job:
+            active = facts.wanted
+            if isinstance(mode := facts.service.spec.mode, ReplicatedJob):
+                active = mode.max_concurrent
+            count = f"{facts.running}/{active} ({facts.completed}/{facts.desired} completed)"
+        put(f"  {name:<16} {count}  {service['image']}")
         for task in service["tasks"]:
-            place = f"{name}.{task['slot']}" if task["slot"] else name
-            remarks = _describe_task(task, snapshot["nodes"])
+            place = name if task["slot"] is None else f"{name}.{task['slot']}"
+            host = view.committed.nodes.get(facts.tasks[task["id"]].node_id)
+            status = None if host is None else host.node.status.state.name.lower()
+            remarks = _describe_task(task, status)
             put(f"    {place:<14} {task['node'] or '-':<6} {task['state']:<10} {remarks}")
 
 
-def _describe_task(task: dict[str, Any], nodes: dict[str, Any]) -> str:
+def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
+    """Return the story up to the runner's end, including the requests that fail only later.
+
+    The story dates a failure at the time when the request was sent, so a second replay continues
+    until the outcomes are known.
+    """
+    from simswarm.report.story import Story
+    from simswarm.runner.outages import RECOVERED
+    from simswarm.runner.runner import ScenarioRunner
+
+    scenario, end, records = runner.scenario, runner.end, list(runner.world.trace)
+    if scenario.traffic:
+        wait = RECOVERED + max(flow.timeout * (flow.retries + 1) for flow in scenario.traffic)
+        later = ScenarioRunner.replay_until(scenario, end + wait, scenario.x_mutant)
+        records += [
+            record
+            for record in later.world.trace
+            if record.t > end and record.kind in ("request.failed", "traffic.state")
+        ]
+    return [line for line in Story(scenario).tell(records) if line.t <= end]
+
+
+def _serialize_old_nodes(view: ClusterView) -> list[dict[str, str]]:
+    """Return the node objects that machines have left behind by joining the swarm again."""
+    # As in `serialize_nodes`, the last object of a name is the current one.
+    current = {facts.node.name: id for id, facts in view.committed.nodes.items()}
+    return [
+        {
+            "id": id,
+            "name": facts.node.name,
+            "role": facts.node.role.name.lower(),
+            "status": facts.node.status.state.name.lower(),
+            "availability": facts.node.spec.availability.name.lower(),
+        }
+        for id, facts in view.committed.nodes.items()
+        if id != current[facts.node.name]
+    ]
+
+
+def _describe_task(task: dict[str, Any], node_status: str | None) -> str:
     """Return a task's error, and the reasons why its last reported state may be misleading."""
     remarks = [task["error"]] if task["error"] else []
     if task["ended"] is None:
         if task["desired_state"] != "running":
             remarks.append(f"desired state: {task['desired_state']}")
-        if task["node"] in nodes and (status := nodes[task["node"]]["status"]) != "ready":
-            remarks.append(f"node status: {status}")
+        if node_status not in (None, "ready"):
+            remarks.append(f"node status: {node_status}")
     return "; ".join(remarks)

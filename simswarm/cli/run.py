@@ -12,7 +12,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, handle_errors
+from simswarm.cli.exits import (
+    NOT_DETERMINISTIC,
+    VERDICTS,
+    InvalidUsage,
+    PlantedBugCrashed,
+    RunCrashed,
+    handle_errors,
+)
 from simswarm.cli.latest import remember_run
 from simswarm.cli.progress import show_simulation_progress, show_spinner
 from simswarm.cli.state import print_detail, print_status, state
@@ -289,6 +296,7 @@ def run_with_progress(
     Raises:
         Stopped: The user pressed Ctrl-C. The exception holds the partial run.
         RunCrashed: A bug in simswarm ended the run. The exception names the saved partial run.
+        PlantedBugCrashed: An exception ended the run of a scenario with a planted bug.
     """
     from simswarm import api
     from simswarm.cli import show
@@ -336,6 +344,10 @@ def run_with_progress(
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
+        if scenario.x_mutant is not None:
+            cause = f"{type(error).__name__}: {error}"
+            message = f"with {scenario.x_mutant} planted, the run aborted with {cause}"
+            raise PlantedBugCrashed(message) from error
         raise RunCrashed(error, _save_crashed_run(scenario, runner, error)) from error
     return finished_run
 

@@ -92,6 +92,11 @@ class Document:
         if reader.problems:
             raise ScenarioErrors(reader.problems)
 
+    @property
+    def first_line(self) -> str:
+        """The first line of the text, which may be a comment."""
+        return self._lines[0]
+
     def _parse(self, text: str) -> Node | None:
         return _parse_root_node(text, self)
 

@@ -127,8 +127,8 @@ def _build_cluster_section(plan: Plan) -> dict[str, Any]:
     if not plan.check_quorum:
         raft["check_quorum"] = False
     # a network that only hunts have is named under x-hunt
-    network = plan.network if plan.network in NETWORKS else NETWORKS[0]
-    return {"managers": plan.members, "workers": 0, "network": network, "raft": raft}
+    network = {"network": plan.network} if plan.network in NETWORKS else {}
+    return {"managers": plan.members, "workers": 0, **network, "raft": raft}
 
 
 # ── reading ──────────────────────────────────────────────────────────────────────────────────
@@ -304,6 +304,12 @@ class _FindingReader:
             self._report_error(
                 "E104", "a hunt doesn't support this network", ("cluster", "network"), hint
             )
+        elif "network" in cluster.model_fields_set:
+            other = self._hunt.get("network", network.profile)
+            if other != network.profile:
+                message = f"cluster.network is {network.profile}, but {HUNT}.network is {other}"
+                hint = f"remove cluster.network, and choose the network with {HUNT}.network"
+                self._report_error("E105", message, ("cluster", "network"), hint)
 
     def _read_settings(self, settings: dict[str, Any]) -> Plan | None:
         scenario = self._scenario

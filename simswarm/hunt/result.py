@@ -91,7 +91,8 @@ class HuntRun(Run):
 
     def lock(self) -> str:
         """Return the text of a scenario file that reproduces the run."""
-        return write(self.finding)
+        trace = "x-trace: full\n" if self.scenario.x_trace == "full" else ""
+        return write(self.finding) + trace
 
     @property
     def why_undecided(self) -> str:
@@ -123,7 +124,9 @@ def perform(
     finding = scenario_to_finding(scenario)
     began = time.perf_counter()
     with planted(finding.mutant):
-        outcome = play(finding.plan, keep_trace=True, record_steps=record_steps)
+        outcome = play(
+            finding.plan, keep_trace=True, record_steps=record_steps, level=scenario.x_trace
+        )
     return HuntRun(scenario, finding, outcome, time.perf_counter() - began)
 
 

@@ -36,6 +36,8 @@ class TerminalOutcome(NamedTuple):
     has_violation: bool
     """True if an invariant was violated, even in a part of the session that was rewound."""
     has_unknown_command: bool
+    has_unfinished_lesson: bool
+    """True if a script has ended before its lesson."""
 
 
 class Terminal:
@@ -51,6 +53,7 @@ class Terminal:
         self._lesson: LessonProgress | None = None
         self._violations: set[str] = set()
         self._has_unknown_command = False
+        self._has_unfinished_lesson = False
 
     def write(self, text: str, *, is_error: bool) -> None:
         """Print part of a command's output. Errors use the same stream, to keep their order."""
@@ -86,7 +89,9 @@ class Terminal:
     @property
     def outcome(self) -> TerminalOutcome:
         """The problems so far."""
-        return TerminalOutcome(bool(self._violations), self._has_unknown_command)
+        return TerminalOutcome(
+            bool(self._violations), self._has_unknown_command, self._has_unfinished_lesson
+        )
 
     async def begin(self, lesson: Lesson | None) -> None:
         """Start the lesson, if there is one, and report problems of the initial scenario."""
@@ -118,6 +123,7 @@ class Terminal:
     def report_unfinished_lesson(self) -> None:
         """Name the step at which the lesson has stopped, unless the lesson is complete."""
         if self._lesson is not None and (text := format_unfinished_step(self._lesson)):
+            self._has_unfinished_lesson = True
             self.notify(text)
 
     def _report_violations(self) -> None:

@@ -8,16 +8,22 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable
 
+from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
 
 class OutageNarrator:
     """Converts `traffic.state` records to story lines."""
 
-    def __init__(self, add_line: Callable[[Instant, str, str], None]) -> None:
+    def __init__(
+        self, add_line: Callable[[Instant, str, str], None], scenario: Scenario | None
+    ) -> None:
         """Store the callback `add_line`, which takes a time, a sentence and an event id."""
         self._add_line = add_line
+        self._scenario = scenario
         self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
         """Maps each flow to the causes already reported for its current outage, in order."""
         self._failures: defaultdict[str, Counter[str]] = defaultdict(Counter)
@@ -51,6 +57,8 @@ class OutageNarrator:
         if cause not in reported:
             reported.append(cause)
             why = error if cause == error else f"{cause} ({error})"
+            if cause == ALL_DROPPED:
+                why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
             self._add_line(since, f"{subject} fail: {why}", "")
 
 

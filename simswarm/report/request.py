@@ -10,6 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.scenario.model import Scenario
+from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
+
 Record = Mapping[str, Any]
 ROUTE_DESCRIPTIONS = {
     "ingress": "over a port of the routing mesh",
@@ -21,7 +25,9 @@ MAX_CALLS = 40
 """The maximum number of calls to show, which keeps a retry storm readable."""
 
 
-def explain_request(records: Sequence[Record], number: int) -> list[str] | None:
+def explain_request(
+    records: Sequence[Record], number: int, scenario: Scenario | None = None
+) -> list[str] | None:
     """Return lines that explain a request, or None if the trace has no record of it."""
     own = [
         record
@@ -31,7 +37,7 @@ def explain_request(records: Sequence[Record], number: int) -> list[str] | None:
     if not own:
         return None
     *calls, request = own
-    lines = [_format_request_summary(request)]
+    lines = [_format_request_summary(request, scenario)]
     if not calls and request["node"]:
         lines.append(f"request entered at {request['node']}, {ROUTE_DESCRIPTIONS[request['via']]}")
     for call in calls[:MAX_CALLS]:
@@ -44,13 +50,16 @@ def explain_request(records: Sequence[Record], number: int) -> list[str] | None:
     return lines
 
 
-def _format_request_summary(request: Record) -> str:
+def _format_request_summary(request: Record, scenario: Scenario | None) -> str:
     subject = f"request {request['request']} to {request['service']}"
     sent = f"sent at {request['t'] - request['duration']:.1f} s"
     attempts = f" and {request['attempts']} attempts" if request["attempts"] > 1 else ""
     after = f"after {_format_duration(request)}{attempts}"
     if not request["error"]:
         return f"{subject}, {sent}, succeeded {after}"
+    if request["cause"] == ALL_DROPPED:
+        reason = describe_dropped_nodes(scenario, request["flow"], request["service"])
+        return f"{subject}, {sent}, failed {after}: {reason}"
     cause = "" if request["cause"] in (None, request["error"]) else f", because {request['cause']}"
     return f"{subject}, {sent}, failed {after}: {request['error']}{cause}"
 
@@ -76,7 +85,7 @@ def _describe_call(records: Sequence[Record], call: Record) -> Iterator[str]:
     yield from _describe_dns_lookups(call, added)
     if call["answerer"]:
         yield f"{call['answerer']} on {call['target']} accepted the request"
-    if not call["cause"]:
+    if not call["cause"] or call["cause"] == ALL_DROPPED:
         return
     yield call["cause"] + _format_cause_time(records, call, added)
     later = (

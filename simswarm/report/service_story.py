@@ -15,6 +15,7 @@ from typing import TypeAlias
 
 from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
+from simswarm.report.job_runs import JobRuns
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
@@ -58,8 +59,7 @@ class _ServiceState:
     """The number of tasks whose state and desired state are both `running`."""
     settled: bool = False
     is_job: bool = False
-    completed: int = 0
-    """Number of a job's complete tasks."""
+    job_runs: JobRuns = field(default_factory=JobRuns)
     updating: bool = False
     replicas: int | None = None
     image: str = ""
@@ -107,7 +107,6 @@ class _ServiceState:
     def _update_task_counts(self, state: str, desired: str, sign: int) -> None:
         if self.is_job:
             self.wanted += sign * (desired in ("ready", "complete") and state in LIVE)
-            self.completed += sign * (state == "complete")
         elif desired in ("ready", "running"):
             # A task that ends during its restart delay is replaced when the delay expires.
             self.wanted += sign * (state in LIVE or desired == "ready")
@@ -125,6 +124,8 @@ class ServiceNarrator:
         """Task name → the id of the newest task with that name."""
         self._tasks_by_node: dict[str, dict[str, None]] = {}
         """Node name → the ids of the tasks that should run on that node."""
+        self._old_tasks_by_node: dict[str, dict[str, None]] = {}
+        """The same for the previous node object of each machine that has joined again."""
         self._services: dict[str, _ServiceState] = {}
         self._waiting: dict[str, None] = {}
         """Services with blocked tasks whose reasons have not been reported yet."""
@@ -211,9 +212,14 @@ class ServiceNarrator:
                     f"{service.name} {before} -> {_format_task_count(left)}: {ended} not restarted",
                 )
 
-    def count_tasks_on_node(self, node: str) -> int:
-        """Return the number of tasks that should be on a node."""
-        return len(self._tasks_by_node.get(node, {}))
+    def count_tasks_on_node(self, node: str, *, is_old: bool = False) -> int:
+        """Return the number of tasks that should be on a node, or on its previous node object."""
+        tasks = self._old_tasks_by_node if is_old else self._tasks_by_node
+        return len(tasks.get(node, {}))
+
+    def on_node_replaced(self, node: str) -> None:
+        """Record that a machine has a new node object. Its tasks stay with the old one."""
+        self._old_tasks_by_node[node] = self._tasks_by_node.pop(node, {})
 
     def on_task(self, record: TraceRecord) -> None:
         """Process a change of a task's state or desired state."""
@@ -228,10 +234,15 @@ class ServiceNarrator:
         if state != previous_state or desired in ("shutdown", "remove"):
             service.waits.pop(id, None)
         service.set_task(id, state, desired)
+        if service.is_job and service.job_runs.on_task(record):
+            self._report_job_rerun(service, record.t, "is updated without changes")
         if id not in self._task_records:
             self._newest_tasks[format_task_name(record)] = id
         self._task_records[id] = record
-        node_tasks = self._tasks_by_node.setdefault(str(record.get("assigned")), {})
+        node = str(record.get("assigned"))
+        node_tasks = self._old_tasks_by_node.get(node, {})
+        if id not in node_tasks:
+            node_tasks = self._tasks_by_node.setdefault(node, {})
         if state in LIVE and desired in ("ready", "running", "complete"):
             node_tasks[id] = None
         else:
@@ -330,7 +341,10 @@ class ServiceNarrator:
         service.spec_at, service.not_restarted = record.t, None
         service.set_spec(record.get("replicas"), str(record.get("image")))
         if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
-            service.is_job, service.completed, service.settled = True, 0, False
+            service.is_job, service.settled = True, False
+            service.job_runs.begin_run(record)
+            if action == "update":
+                self._report_job_rerun(service, record.t, "is updated")
         if action == "create" and self._up:
             replicas = record.get("replicas")
             amount = "one task" if replicas is None else _format_task_count(int(replicas))
@@ -446,12 +460,15 @@ class ServiceNarrator:
 
     def _report_job_completion(self, service: _ServiceState, t: Instant) -> None:
         """Report that a job has completed, unless already reported."""
-        done = service.wanted == 0 and service.completed > 0
+        completed = 0 if service.wanted else service.job_runs.count_completed(service.tasks)
+        done = completed >= (service.replicas or 1)
         if done and not service.settled:
-            self._add_line(
-                t, f"{service.name} is done: {_format_task_count(service.completed)} complete"
-            )
+            self._add_line(t, f"{service.name} is done: {_format_task_count(completed)} complete")
         service.settled = done
+
+    def _report_job_rerun(self, service: _ServiceState, t: Instant, cause: str) -> None:
+        service.settled = False
+        self._add_line(t, f"{service.name} {cause}: the job runs again")
 
     def _end_task_change_burst(self, service: _ServiceState) -> None:
         """Finish a burst of task changes, and report the desired task count if it has changed."""

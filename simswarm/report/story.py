@@ -24,9 +24,11 @@ from functools import partial
 from itertools import pairwise
 from operator import attrgetter
 
+from simswarm.report.ending_story import EndingNarrator
 from simswarm.report.left_data import LeftBehindDataFinder
 from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
+from simswarm.report.node_objects import NodeObjects
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import (
@@ -113,8 +115,16 @@ class Story:
         """Events that issued commands at the same time, so that the cause of a line is ambiguous.
         """
         self._down: dict[str, None] = {}
-        self._members: dict[str, None] = {}
-        """The members of the Raft group."""
+        self._members: dict[int, str] = {}
+        """The names of the Raft group's members, by Raft id. A name may occur more than once."""
+        self._node_objects = NodeObjects()
+        self._is_about_old_node = False
+        """True while processing a record about a node object that a newer one has replaced."""
+        self._joined: set[str] = set()
+        """The machines that have had a node object."""
+        self._wiped: set[str] = set()
+        """The machines that have lost their disks, and haven't booted since."""
+        self._endings = EndingNarrator()
         self._managers: dict[str, None] = {}
         self._dropped: dict[str, set[str]] = {}
         """Node → the nodes that have dropped it from their gossip group."""
@@ -127,7 +137,7 @@ class Story:
         """Task → the time at which the engine sent SIGKILL to its container."""
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
-        self._outages = OutageNarrator(self._add_line)
+        self._outages = OutageNarrator(self._add_line, scenario)
         self._handlers = self._build_handlers()
         if scenario is not None and self._raft_alone:
             narrator = MembershipNarrator(scenario, self._add_editable_line)
@@ -146,6 +156,8 @@ class Story:
             "node.stopping": self._on_daemon_stopping,
             "node.manager": self._on_manager_change,
             "node.state": self._on_node_state,
+            "node.role": self._on_node_role,
+            "node.removed": self._on_node_removed,
             "node.availability": self._on_availability_change,
             "node.locked": self._on_cannot_rejoin,
             "node.failed": self._on_cannot_rejoin,
@@ -201,6 +213,7 @@ class Story:
         if record.kind == "request.failed":
             self._outages.count_failure(record)
         self._services.track_containers(record)
+        self._is_about_old_node = self._node_objects.on_record(record)
         if handler is not None:
             self._services.report_due_changes(record.t)
             self._is_silent = bool(self._patches.nodes) and self._patches.is_redundant(record)
@@ -360,8 +373,13 @@ class Story:
 
     def _on_scenario_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""
+        ending = self._endings.on_record(record)
         if record.get("undone"):
             self._event, self._event_at = f"{id} ends" if id else "", record.t
+            if ending:
+                self._add_line(record.t, ending, self._event)
+            if record.get("action") == "crash":
+                self._report_wiped_managers(record)
             return
         if record.t != self._event_at:
             self._concurrent_events.clear()
@@ -371,6 +389,13 @@ class Story:
         if record.get("action") in REPORTED_BY_EFFECT and not record.get("remark"):
             return
         self._add_line(record.t, str(record.get("remark") or text), self._event)
+
+    def _report_wiped_managers(self, record: TraceRecord) -> None:
+        """Report the machines that don't boot at the end of a crash."""
+        for node in record.get("targets"):
+            if node in self._wiped and node in self._members.values():
+                text = f"{node} stays off: it has lost its disk, but is still a Raft member"
+                self._add_line(record.t, text, self._event)
 
     def _on_patch_step(self, record: TraceRecord) -> None:
         if text := self._patches.describe_step(record):
@@ -477,6 +502,8 @@ class Story:
             dropped_by.discard(record.node)
         node = record.node
         self._down[node] = None
+        if record.get("lose") == "disk":
+            self._wiped.add(node)
         if record.get("reason"):
             self._add_line_with_repeat_limit(record.t, f"stop {node}", describe_crash(record))
         else:
@@ -493,15 +520,41 @@ class Story:
                 self._record_leader_loss(record.node, record.t)
 
     def _on_restart(self, record: TraceRecord) -> None:
-        # a manager counts as back when it reports its role
-        if record.node not in self._managers:
+        if record.node in self._wiped and not self._raft_alone:
+            self._wiped.remove(record.node)
+            self._down.pop(record.node, None)
+            self._managers.pop(record.node, None)
+            self._add_line(record.t, f"{record.node} has booted with an empty disk")
+        elif record.node not in self._managers:  # a manager is back when it reports its role
             self._add_line(record.t, f"{record.node} has booted")
 
+    def _format_node(self, record: TraceRecord) -> str:
+        """Return the name of the node object that the current record is about."""
+        subject = str(record.get("subject"))
+        return f"the old {subject}" if self._is_about_old_node else subject
+
+    def _on_node_role(self, record: TraceRecord) -> None:
+        subject, role = str(record.get("subject")), record.get("to")
+        if record.get("from") is not None:
+            self._add_line(record.t, f"{self._format_node(record)} is a {role} now")
+        elif subject in self._joined:
+            text = f"{subject} joins the swarm again as a {role}, with a new node ID"
+            if self._node_objects.count(subject) > 1:
+                text += f"; the old {subject} stays listed until it is removed"
+            self._add_line(record.t, text)
+            self._services.on_node_replaced(subject)
+        self._joined.add(subject)
+
+    def _on_node_removed(self, record: TraceRecord) -> None:
+        self._add_line(record.t, f"{self._format_node(record)} is removed from the swarm")
+
     def _on_node_state(self, record: TraceRecord) -> None:
-        subject, state, was = record.get("subject"), record.get("to"), record.get("from")
+        subject, state, was = self._format_node(record), record.get("to"), record.get("from")
         if state == "down":
             why = f" ({record.get('message')})" if record.get("message") else ""
-            count = self._services.count_tasks_on_node(str(subject))
+            count = self._services.count_tasks_on_node(
+                str(record.get("subject")), is_old=self._is_about_old_node
+            )
             tasks = "task" if count == 1 else "tasks"
             lost = f": Swarm considers its {tasks} lost" if count else ""
             self._add_line(record.t, f"{subject} is down{why}{lost}")
@@ -513,14 +566,14 @@ class Story:
         if record.get("from") is None:
             return
         subject, to = str(record.get("subject")), str(record.get("to"))
-        count = self._services.count_tasks_on_node(subject)
+        count = self._services.count_tasks_on_node(subject, is_old=self._is_about_old_node)
         tasks = "its task" if count == 1 else f"its {count} tasks"
         descriptions = {
             "drain": f"is drained: Swarm tells {tasks} to stop" if count else "is drained",
             "pause": f"gets no new tasks and keeps {tasks}" if count else "gets no new tasks",
             "active": "accepts tasks again; rescheduled tasks don't move back",
         }
-        self._add_line(record.t, f"{subject} {descriptions.get(to, to)}")
+        self._add_line(record.t, f"{self._format_node(record)} {descriptions.get(to, to)}")
 
     def _on_cannot_rejoin(self, record: TraceRecord) -> None:
         why = "the manager is locked and needs the unlock key"
@@ -536,11 +589,13 @@ class Story:
         The record comes just after a new member's role change, and just before a leaving member's.
         """
         subject, joins = str(record.get("subject")), record.get("action") != "remove"
+        raft_id = record.get("raft_id")
+        namesakes = [id for id, name in self._members.items() if name == subject and id != raft_id]
         if joins:
-            self._members[subject] = None
+            self._members[raft_id] = subject
             self._raft_groups[subject] = self._raft_groups.get(record.node)
         else:
-            self._members.pop(subject, None)
+            self._members.pop(raft_id, None)
         if self._up:
             managers = plural(len(self._members), "manager")
             change = (
@@ -548,11 +603,17 @@ class Story:
                 if joins
                 else f"leaves the Raft group: {managers} left"
             )
+            if joins and namesakes:
+                change += f", including the old {subject}, which still counts for the quorum"
+            elif any(id > raft_id for id in namesakes):
+                subject = f"the old {subject}"
             self._add_line(record.t, f"{subject} {change}")
 
     def _on_forced_new_cluster(self, record: TraceRecord) -> None:
         """Report that a manager forced a new cluster, and how many committed changes are lost."""
         self._raft_groups[record.node] = record.t
+        own_ids = [id for id, name in self._members.items() if name == record.node]
+        self._members = dict.fromkeys(own_ids[-1:], record.node)
         last_index = int(record.get("index") or 0)
         lost_count = sum(index > last_index for index in self._indexes)
         lost = ""
@@ -726,12 +787,6 @@ def describe_affected_traffic(record: TraceRecord) -> str:
     return f" for {' and '.join(kinds)} traffic" if kinds else ""
 
 
-def _describe_role_record(record: TraceRecord) -> str:
-    if record.get("from") is None:
-        return ""
-    return f"{record.get('subject')} is a {record.get('to')} now"
-
-
 def _describe_slowdown(record: TraceRecord) -> str:
     cost = int(record.get("service_time") or 0)
     how = f"takes {format_span(cost)} for every step" if cost else "is back to normal speed"
@@ -766,8 +821,6 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "switch.restart": lambda record: f"the switch {record.get('targets')[0]} is back",
     "network.heal": lambda record: "the network heals",
     "network.reset": _describe_connection_reset,
-    "node.role": _describe_role_record,
-    "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",
     "node.left": lambda record: f"{record.node} has left the swarm without notifying the managers",
     "task.unbound": lambda record: (
         f"the start of a task of {record.get('service')} on {record.node} was interrupted: "

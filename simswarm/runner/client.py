@@ -213,6 +213,8 @@ class Clients:
             request.on_attempt(attempt.target, self._world.t, error or missing)
         may_have_effect = done.output or request.undecided
         results.record_command(request.event, "" if may_have_effect else error)
+        if request.event is not None and results.response_times.get(request.event) is None:
+            results.response_times[request.event] = self._world.t
         if request.deploys is not None:
             results.record_deployment(request.deploys, error)
         if request.following is not None:

@@ -177,6 +177,8 @@ class Cluster:
         self._action_count = 0
         self._unchecked_commands: dict[int, str] = {}
         """The verbs of the actions whose commands must still succeed, by action number."""
+        self._raised_actions: set[int] = set()
+        """The numbers of the actions whose failure the caller has received as `CommandFailed`."""
         self._files = NamedFiles(Path())
         self._env = SwarmEnvironment(self._advance_simulation_to, self._send_command_line)
 
@@ -263,6 +265,7 @@ class Cluster:
                 continue
             del self._unchecked_commands[number]
             if reason := executor.failures.get(number):
+                self._raised_actions.add(number)
                 hint = "if that is intended, pass may_fail=True"
                 raise CommandFailed(f"the earlier action '{verb}' failed: {reason} ({hint})")
 
@@ -396,13 +399,15 @@ class Cluster:
         self._env.require_outside_process(f"{verb}(…)", instead)
         trace_length, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
-        self._unchecked_commands.pop(self._action_count, None)  # It is checked below.
+        number = self._action_count
+        self._unchecked_commands.pop(number, None)  # It is checked below.
         while self._runner.simulation.clients.open and self._runner.end < limit:
             self._advance_to(self._runner.end + STEP)
         calls = [
             record for record in self._runner.world.trace[trace_length:] if record.kind == "call"
         ]
         if calls and calls[-1].get("error"):
+            self._raised_actions.add(number)
             raise CommandFailed(calls[-1].get("error"))
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────

@@ -60,7 +60,10 @@ from simswarm.worlds.sim.world import World
 
 LOG_DIRECTORIES = ("wal/", "snap/")
 """The directories of a manager's Raft log and snapshots."""
-CANNOT_RESTART_MESSAGE = "{} can't restart: a manager that has lost its disk must rejoin the swarm"
+CANNOT_RESTART_MESSAGE = (
+    "{} can't restart: a manager that has lost its disk must rejoin the swarm; "
+    "`demote` and `remove` it, then use `join` with `role: manager`"
+)
 NOTHING_TO_HEAL = "no matching partition or link fault is active: heal does nothing"
 
 
@@ -360,6 +363,8 @@ class EventExecutor:
         request.event = event.id
         command = self._firing.start_command(f"docker {without_secrets(request.method)}")
         request.on_attempt = command.record_attempt
+        if event.id is not None:
+            self._view.action_results.response_times.setdefault(event.id, None)
         if request.retry is None:
             self.commands_sent[self._number] += 1
             request.on_done = partial(self._on_command_done, self._number, event, self._firing)
@@ -495,7 +500,8 @@ class EventExecutor:
             remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
         is_idle = not affected and not switches
         # `restart: all` is a common way to end whatever crashes there were, if any.
-        is_redundant = bool(nodes) and isinstance(action, actions.Restart | actions.Resume)
+        is_ending = isinstance(action, actions.Restart | actions.Resume)
+        is_redundant = is_ending and bool(nodes) and not (wiped and event.verb == "restart")
         self._record_firing(
             event, nodes or switches, "", remarks, idle=is_idle, is_redundant=is_redundant
         )

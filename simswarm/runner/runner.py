@@ -48,6 +48,7 @@ from simswarm.runner.doubtful_assumptions import (
 )
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.health_assumptions import find_contradicted_checks, find_health_assumptions
 from simswarm.runner.images import build_digest_lookup
 from simswarm.runner.premises import UnmetPremise, find_unintended_failures
 from simswarm.runner.results.assumptions import (
@@ -624,6 +625,7 @@ class ScenarioRunner:
             reached = self.get_usage().reached
             unmet += find_doubtful_assumptions(self.scenario, simulation.inferred, reached)
             unmet += find_foreign_constraints(self.scenario, simulation.view)
+            unmet += find_contradicted_checks(self.scenario, simulation.view)
         return unmet
 
     @property
@@ -640,6 +642,7 @@ class ScenarioRunner:
         return [
             *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
             *find_default_network_assumptions(self.scenario, self.simulation.view),
+            *find_health_assumptions(self.scenario, self.simulation.view),
             *find_leak_assumptions(self.world),
         ]
 

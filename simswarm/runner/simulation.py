@@ -173,6 +173,7 @@ class Simulation:
         self._world.move_origin(delay)
         self.view.committed.move_origin(delay)
         self.view.truth.move_origin(delay)
+        self.view.health_checks.move_origin(delay)
         for invariant in self.invariants:
             invariant.move_origin(delay)
 
@@ -243,6 +244,7 @@ class Simulation:
         before = truth.revision
         truth.on_record(record)
         self.view.split_brain.on_record(record, truth, self._is_followed)
+        self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
             self.view.data.on_container_start(record)

@@ -13,6 +13,8 @@ MEMORY_LEAK = "model.memory_leak"
 """The key of the assumption that a memory leak doesn't matter if its kill follows the run."""
 DEFAULT_NETWORK_KEY = "model.default_network"
 """The key of the assumption that services of an unnamed stack join only the networks they list."""
+HEALTH_CHECK = "model.health_check"
+"""The key of the assumption that the command of a health check detects the simulated health."""
 MAX_SUBJECTS = 6
 """The maximum number of additional images, services, flows or nodes named in one line of the
 assumptions report.

@@ -60,6 +60,11 @@ class Mention(NamedTuple):
     """An id shared by all hosts that appear in the same variable or command-line argument."""
 
     @property
+    def is_redacted(self) -> bool:
+        """True if `host` is only the fingerprint of the name."""
+        return re.fullmatch(_FINGERPRINT, self.host) is not None
+
+    @property
     def evidence(self) -> str:
         """A human-readable description: `DB_HOST=db`, `api:80 in its command`."""
         if self.place == "command":

@@ -9,11 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from simswarm.scenario.host_names import Mention, normalize_key
-from simswarm.scenario.inference import find_used_hosts
+from simswarm.scenario.host_names import Mention, find_host_mentions, normalize_key
+from simswarm.scenario.inference import find_service_references, find_used_hosts
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 _ADDRESS_KEY = re.compile(
     r"._HOST|HOSTS|.HOST(NAME)?$|ADDR|UR[LI]|ENDPOINT|UPSTREAM|DSN|CONNECTION_?STRING"
@@ -31,12 +32,14 @@ _OPTIONAL_KEY = re.compile(
     r"|STATSD|METRICS|LOG(S|GING|STASH)?|SYSLOG|LOKI|FLUENTD?|E?MAIL(ER)?|SMTP)(_|$)"
 )
 """Variables with the address of a service without which a program still serves requests."""
+_NO_SERVICE_NAME = re.compile(r"localhost|true|false|yes|no|on|off|none|null|auto|[0-9]+", re.I)
+"""Values of variables such as `DB_HOST_CHECK` that only look like the name of a service."""
 
 
 def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
     """Yield each reference to a service that the caller needs, but whose name it can't resolve."""
-    if not caller.names or caller.spec.task.container.options.dns_search:
-        return  # Names are resolved outside the swarm, where any name may exist.
+    if _may_resolve_any_name(caller):
+        return
     mentions = list(find_used_hosts(caller, caller.spec, services))
     # One member of a list of hosts is usually enough.
     working_settings = {
@@ -49,6 +52,34 @@ def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator
             and not _is_meant_for_another_program(caller, mention, services)
         ):
             yield mention
+
+
+def find_required_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
+    """Yield each reference to a service that the caller needs, whether or not it resolves."""
+    for mention in find_used_hosts(caller, caller.spec, services):
+        if _is_required_address(caller, mention):
+            yield mention
+
+
+def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
+    """Yield each single-label host that the caller needs, but that is the name of no service."""
+    container = caller.spec.task.container
+    if _may_resolve_any_name(caller) or find_known_image(container.image).calls_nothing:
+        return
+    known_settings = {mention.setting for mention in find_service_references(caller.spec, services)}
+    for mention in find_host_mentions(container):
+        if (
+            mention.setting not in known_settings
+            and (mention.is_redacted or not _NO_SERVICE_NAME.fullmatch(mention.host))
+            and _is_required_address(caller, mention)
+            and not _can_resolve(caller, mention.host, services)
+        ):
+            yield mention
+
+
+def _may_resolve_any_name(caller: KnownService) -> bool:
+    """Return True if names are resolved outside the swarm, where any name may exist."""
+    return not caller.names or bool(caller.spec.task.container.options.dns_search)
 
 
 def _can_resolve(caller: KnownService, host: str, services: Services) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -34,12 +34,25 @@ def settings_to_overrides(settings: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def check_marker_keys(keys: Iterable[str], place: str) -> None:
+def reject_mutant_argument(keys: Collection[str], place: str) -> None:
+    """Refuse an argument that asks for a planted bug, and say how to plant one.
+
+    Raises:
+        ScenarioError: An argument asks for a planted bug.
+    """
+    for key in ("mutant", "x_mutant", "x-mutant"):
+        if key in keys:
+            hint = "only a scenario can plant a bug: pass one with 'x-mutant' to simulate()"
+            raise ScenarioError(f"{place}: error[E101]: unknown key '{key}'; {hint}")
+
+
+def check_marker_keys(keys: Collection[str], place: str) -> None:
     """Check the names of a marker's arguments.
 
     Raises:
         ScenarioError: An argument name is unknown.
     """
+    reject_mutant_argument(keys, place)
     cluster_keys = (field.alias or name for name, field in Cluster.model_fields.items())
     known = [*_SCENARIO_KEYS, *_FIXTURE_KEYS, *cluster_keys]
     for key in keys:

@@ -57,20 +57,40 @@ class _RegisteredRun(NamedTuple):
     example: object | None = None
     """The Hypothesis example that created the run, if any."""
     encode_example: Callable[[], str] | None = None
+    is_superseded: bool = False
+    """True for a run of an earlier example, which is kept because it violated an invariant."""
 
 
 _registered_runs: list[_RegisteredRun] = []
 
 
 def save_if_test_fails(source: Source) -> None:
-    """Register a run of the current test, and forget the runs of earlier Hypothesis examples."""
+    """Register a run of the current test, and forget the runs of earlier Hypothesis examples.
+
+    The first such run that violated an invariant is set aside for `restore_violating_run`.
+    """
     new = _RegisteredRun(source)
     if "hypothesis" in sys.modules:
         from simswarm.testing.examples import get_example_encoder, get_running_example
 
         new = _RegisteredRun(source, get_running_example(), get_example_encoder())
-    kept = [run for run in _registered_runs if run.example is None or run.example is new.example]
+    kept: list[_RegisteredRun] = []
+    for run in _registered_runs:
+        if run.example is None or run.example is new.example:
+            kept.append(run)
+        elif getattr(run.source, "violations", ()) and not any(old.is_superseded for old in kept):
+            kept.append(run._replace(is_superseded=True))
     _registered_runs[:] = [*kept, new]
+
+
+def restore_violating_run() -> None:
+    """Make an earlier example that violated an invariant the latest example, if there is one.
+
+    Hypothesis doesn't notice such a violation unless the test itself asserts something about it.
+    """
+    restored = [run._replace(is_superseded=False) for run in _registered_runs if run.is_superseded]
+    if restored:
+        _registered_runs[:] = [*(run for run in _registered_runs if run.example is None), *restored]
 
 
 def clear_registered_runs() -> None:
@@ -80,7 +100,12 @@ def clear_registered_runs() -> None:
 
 def get_runs() -> list[Source]:
     """Return the runs of the current test or its latest example, oldest first."""
-    return [run.source for run in _registered_runs]
+    return [run.source for run in _registered_runs if not run.is_superseded]
+
+
+def get_runs_outside_examples() -> list[Source]:
+    """Return the runs of the current test that no Hypothesis example has created."""
+    return [run.source for run in _registered_runs if run.example is None]
 
 
 def get_last_example() -> str:

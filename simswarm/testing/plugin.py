@@ -183,9 +183,11 @@ def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
     forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
     def make(*args: Any, **overrides: Any) -> RecordedCluster:
+        from simswarm.testing.arguments import reject_mutant_argument
         from simswarm.testing.failures import save_if_test_fails
         from simswarm.testing.recorded import RecordedCluster
 
+        reject_mutant_argument(overrides, "new_swarm()")
         test = pytestconfig.stash[_TEST]
         settings = {
             name: value for name, value in _get_marker_arguments(test).items() if name != "seeds"
@@ -297,7 +299,7 @@ def pytest_runtest_protocol(
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Fail the test if its swarm has violated an invariant, or its `docker_swarm` has a problem."""
+    """Fail the test for a violated invariant, an ineffective action or a `docker_swarm` problem."""
     unreported = item.stash.get(_UNREPORTED, str)
     try:
         yield
@@ -306,10 +308,16 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         raise
     if problems := unreported():
         pytest.fail(problems, pytrace=False)
+    if FAILURES in sys.modules:
+        sys.modules[FAILURES].restore_violating_run()
     violations = [found for source in _get_runs() for found in _get_violations(source)]
     if violations:
         text = "\n".join(f"{name}: {violation}" for name, violation in violations)
         pytest.fail(f"the swarm violated an invariant\n{text}", pytrace=False)
+    if ineffective := _describe_ineffective_actions():
+        hint = "if that is intended, use act(…, may_fail=True)"
+        text = "\n".join(ineffective)
+        pytest.fail(f"an action didn't take effect ({hint})\n{text}", pytrace=False)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -336,6 +344,20 @@ def pytest_runtest_makereport(
 
 def _get_runs() -> list[Any]:
     return sys.modules[FAILURES].get_runs() if FAILURES in sys.modules else []
+
+
+def _describe_ineffective_actions() -> list[str]:
+    """Check the swarms that the test controlled by hand; generated faults often miss."""
+    if FAILURES not in sys.modules:
+        return []
+    from simswarm.testing.recorded import RecordedCluster
+
+    return [
+        message
+        for source in sys.modules[FAILURES].get_runs_outside_examples()
+        if isinstance(source, RecordedCluster)
+        for message in source.describe_ineffective_actions()
+    ]
 
 
 def _get_violations(source: object) -> Sequence[tuple[str, object]]:

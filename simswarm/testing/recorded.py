@@ -23,6 +23,7 @@ from typing import Any
 from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.runner.environment import SwarmEnvironment
+from simswarm.runner.premises import format_event_name
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import format_scenario_data
@@ -157,6 +158,19 @@ class RecordedCluster(Cluster):
 
     def _record_event(self, **action: Any) -> None:
         self.events.append({"at": format_duration(self._runner.world.t), **action})
+
+    def describe_ineffective_actions(self) -> list[str]:
+        """Return a message for each action that hasn't taken effect, although it must.
+
+        Actions with `may_fail=True` are left out, and so are those that raised `CommandFailed`.
+        """
+        # A test may end right after it has injected a fault, and check the effect itself.
+        end = self._runner.world.t + 1
+        return [
+            f"{format_event_name(failure.event, failure.number)}: {failure.reason}"
+            for failure in self._runner.simulation.find_failed_events(end)
+            if not failure.event.may_fail and failure.number not in self._raised_actions
+        ]
 
     @property
     def stack_services(self) -> tuple[ServiceSpec, ...]:

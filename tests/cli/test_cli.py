@@ -476,6 +476,20 @@ def test_without_a_terminal_a_long_run_reports_progress_every_ten_seconds(capsys
     assert capsys.readouterr().err == "  simulated 90 of 3600 s\n"
 
 
+def test_the_total_of_a_progress_line_never_decreases(capsys, monkeypatch):
+    from simswarm.cli import progress
+
+    monkeypatch.setattr(progress, "LINE_PERIOD", 0.0)
+    monkeypatch.setattr(progress.state, "format", "text")
+    monkeypatch.setattr(progress.state, "quiet", False)
+    monkeypatch.setattr(progress.state, "progress", True)
+    with progress.show_simulation_progress("ran") as shown:
+        for now, end in ((1, 24), (11, 30), (22, 24), (32, 59)):
+            shown(now * 10**9, end * 10**9)
+    totals = [line.split()[3] for line in capsys.readouterr().err.splitlines()]
+    assert totals == ["24", "30", "30", "59"]
+
+
 def test_a_long_plan_reports_its_rate_and_maximum_remaining_time(capsys, monkeypatch):
     from simswarm.cli import progress
 
@@ -660,3 +674,19 @@ def test_empty_columns_of_a_sweep_have_their_types_in_parquet(cli, here):
         "string",
         "double",
     )
+
+
+@pytest.mark.slow
+def test_a_planted_bug_that_aborts_the_run_is_a_failure_and_no_bug_report(cli, here):
+    (here / "planted.yaml").write_text(
+        "simswarm: 1\n"
+        "cluster: {managers: 3, workers: 0}\n"
+        "x-mutant: R11\n"
+        "events:\n"
+        "- {at: 1s, partition: m1, for: 40s}\n"
+        "- {at: 2s, docker: --host m1 network create -d overlay x, may_fail: true}\n"
+        "until: 90s\n"
+    )
+    code, _, err = cli("run", "planted.yaml")
+    assert code == 1
+    assert "with R11 planted, the run aborted with AssertionError" in err

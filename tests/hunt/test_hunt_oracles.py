@@ -426,7 +426,7 @@ def test_a_lease_that_never_expires_is_detected():
 
 def test_a_response_below_an_earlier_acknowledgement_is_detected():
     clients = Clients.__new__(Clients)
-    clients.checks_indexes, clients.acknowledged = True, 9
+    clients.checks_indexes, clients.acknowledged, clients.read_only = True, 9, range(0)
     clients.checks = Checks("reads see acknowledged writes")
     with pytest.raises(InvariantViolated, match="reads see acknowledged writes"):
         clients.check(Command(1, 1, "read", "k1"), Done("x", 7), 9)

@@ -71,7 +71,7 @@ def test_a_missing_or_stale_view_proves_nothing(shown, saves):
 
 
 def test_a_run_that_is_not_recoverable_names_the_lost_disks():
-    plan = make_plan(3, "{at: 500ms, crash: {target: [m1, m2], lose: disk}, for: 100ms}")
+    plan = make_plan(3, "{at: 500ms, crash: {target: [m1, m2], lose: disk}}")
     outcome = lab.run_plan(MyRaft, plan)
     assert outcome.verdict == "not recoverable"
     assert outcome.message == "too few disks remain for a quorum (lost: m1, m2)"

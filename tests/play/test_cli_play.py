@@ -83,6 +83,13 @@ def test_a_lesson_starts_on_its_own_first_node(play, tmp_path):
     assert "Done." in notices
 
 
+def test_a_script_that_leaves_its_lesson_incomplete_fails(play):
+    code, _, notices = play("hostname", "--lesson", "swarm-init")
+    assert code == 1
+    assert "The lesson is incomplete" in notices
+    assert play("nothing", "--lesson", "swarm-init")[0] == 1
+
+
 def test_a_changed_recording_gets_a_warning(play):
     play("docker swarm init\nsleep 5\nsim save a.yaml")
     assert "x-digest" not in play("", "a.yaml")[2]

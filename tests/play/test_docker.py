@@ -173,17 +173,25 @@ def test_a_script_stops_waiting_after_two_minutes(options: str, reason: str) -> 
     assert 120 <= seconds < 121
 
 
-@pytest.mark.parametrize(
-    ("action", "message"),
-    [("pause", "service update paused: "), ("rollback", "service rolled back: ")],
-)
-def test_a_failed_update_fails_the_command(action: str, message: str) -> None:
+def test_a_paused_update_fails_the_command() -> None:
     transcript = run_script(
-        f"{INIT}docker service create --name web --update-failure-action {action} alpine sleep 1h\n"
+        f"{INIT}docker service create --name web --update-failure-action pause alpine sleep 1h\n"
         "docker service update --args false web"
     )
     assert transcript.last.status == 1
-    assert message in transcript.last.output
+    assert "service update paused: " in transcript.last.output
+
+
+def test_an_update_that_is_rolled_back_succeeds_as_in_docker() -> None:
+    transcript = run_script(
+        f"{INIT}docker service create --name web --update-failure-action rollback alpine sleep 1h\n"
+        "docker service update --args false web\ndocker service update -q --args false web"
+    )
+    *_, update, quiet = transcript.commands
+    assert (update.status, quiet.status) == (0, 0)
+    assert update.output.count("rollback: update rolled back due to failure") == 1
+    assert CONVERGED.search(update.output)
+    assert "rollback" not in quiet.output
 
 
 def test_stack_deploy_waits_only_if_asked_to() -> None:

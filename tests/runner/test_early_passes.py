@@ -36,3 +36,22 @@ events: [{{id: loss, at: 1s, crash: w1}}]
 expect: [running: {{service: web, at_least: 2, after: loss, within: 40s, seen_by: {seen_by}}}]
 """)
     assert any("already true" in note for note in run.result["warnings"]) == has_note
+
+
+@pytest.mark.parametrize(("code", "verdict"), [(0, "pass"), (1, "fail")])
+def test_the_state_before_a_command_does_not_satisfy_a_check_after_it(code, verdict):
+    job = "{mode: replicated-job, restart_policy: {condition: none}}"
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "begin: converged\n"
+        "cluster: {managers: 1, workers: 0}\n"
+        f"stack: {{services: {{job: {{image: 'job:1', deploy: {job}}}}}}}\n"
+        "images:\n"
+        "  job:1: {exit: {after: 1s, code: 0}}\n"
+        f"  job:2: {{exit: {{after: 2s, code: {code}}}}}\n"
+        "events: [{id: night, at: 2s, update: {service: job, image: 'job:2'}}]\n"
+        "expect: [{eventually: services.job.completed == 1, after: night, within: 10s}]\n"
+    )
+    (result,) = run.expectations
+    assert result.verdict == verdict
+    assert result.measured != 0

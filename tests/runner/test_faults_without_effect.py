@@ -131,3 +131,14 @@ def test_a_recorded_cluster_that_ends_with_a_fault_replays_and_passes(tmp_path):
 def test_a_random_target_of_no_nodes_is_refused(count):
     with pytest.raises(simswarm.ScenarioError, match="at least one node"):
         run(f"{{at: 1s, crash: 'random({count}, workers)'}}")
+
+
+def test_the_refused_restart_of_a_manager_without_its_disk_leaves_the_run_undecided():
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "cluster: {managers: 3, workers: 0}\n"
+        "events: [{at: 1s, crash: {target: m3, lose: disk}}, {at: 2s, restart: m3}]\n"
+        "until: 4s\n"
+    )
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.event) == ("undecided", 1)

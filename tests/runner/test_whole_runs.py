@@ -395,7 +395,10 @@ def test_a_manager_without_its_disk_stays_away():
             "  - {at: 31s, crash: {target: w1, lose: disk}, for: 10s}",
         )
     )
-    reason = "m3 can't restart: a manager that has lost its disk must rejoin the swarm"
+    reason = (
+        "m3 can't restart: a manager that has lost its disk must rejoin the swarm; "
+        "`demote` and `remove` it, then use `join` with `role: manager`"
+    )
     assert run.result["warnings"][:2] == [f"line 6: {reason}", f"line 7: {reason}"]
     assert not run.result["nodes"]["m3"]["up"]
     assert run.result["nodes"]["w1"]["status"] == "ready"

@@ -55,6 +55,7 @@ def test_create_shows_progress_and_exec_sees_secrets(server, sh, client):
         sh(f"docker exec {container} sh -c 'ls /run/secrets; cat /run/secrets/pw'") == "pw\nhunter2"
     )
     assert sh(f"echo input | docker exec -i {container} cat") == "input\n"
+    assert sh(f"docker exec -u 70 -w /run {container} sh -c 'whoami; pwd'") == "70\n/run\n"
     unknown = server.shell(client, f"docker exec {container} curl web")
     assert (unknown.returncode, "does not simulate" in unknown.stderr) == (126, True)
     sh(f"docker kill {container}")

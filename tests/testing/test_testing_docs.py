@@ -32,7 +32,7 @@ def test_every_snippet_of_the_page_does_what_the_page_says(pytester):
     result.stdout.fnmatch_lines(
         [
             "falsifying scenario  .simswarm/failures/test_nobody_notices-*.swarm.yaml",
-            "again                pytest test_fails_1.py::test_nobody_notices",
+            "again                pytest test_fails_2.py::test_nobody_notices",
             "look                 simswarm replay .simswarm/failures/test_nobody_notices-*.swrun",
             "note                 the replay shows only the run, not the test's failed assertion*",
         ]

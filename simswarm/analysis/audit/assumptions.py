@@ -5,9 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from simswarm.analysis.audit.checks.host_names import list_unknown_hosts
 from simswarm.analysis.audit.checks.limitations import must_run_alone
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.report import Cell, RoutineAssumption
 from simswarm.analysis.audit.services.lifetime import runs_migration
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
@@ -206,6 +208,18 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"without a volume, {_abbreviate(bare)} may start empty",
             f"services without a volume, which may start empty: {', '.join(bare)} "
             "(applications.SERVICE.state)",
+        )
+
+
+def list_host_assumptions(audit_input: AuditInput) -> Iterator[RoutineAssumption]:
+    """Yield the assumption that the hosts which are no service of the complete stacks exist."""
+    unknown = list_unknown_hosts(audit_input)
+    uses = [(caller, mention) for caller, mention in unknown if not mention.is_redacted]
+    if hosts := list(dict.fromkeys(mention.host for _, mention in uses)):
+        places = dict.fromkeys(f"{mention.evidence} in {caller.name}" for caller, mention in uses)
+        yield RoutineAssumption(
+            f"DNS resolves {_abbreviate(hosts)}",
+            f"these hosts resolve, although they name no audited service: {', '.join(places)}",
         )
 
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from simswarm.analysis.audit.assumptions import (
     list_data_loss_assumptions,
+    list_host_assumptions,
     list_input_assumptions,
     list_routine_assumptions,
 )
@@ -176,7 +177,10 @@ class _AuditState:
                 *list_input_assumptions(selected, excluded),
                 *list_data_loss_assumptions(results.setup, effects, reported),
             ),
-            routine_assumptions=tuple(list_routine_assumptions(selected)),
+            routine_assumptions=(
+                *list_routine_assumptions(selected),
+                *list_host_assumptions(audit_input),
+            ),
             unchecked=(*results.describe_unchecked(), *doubts),
             unchecked_places={
                 line: audit_input.locate_key(name) for name, line in results.skipped.items()

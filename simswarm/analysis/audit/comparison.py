@@ -25,6 +25,8 @@ from simswarm.analysis.audit.checks.deploy import (
     is_unallocated,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
+from simswarm.analysis.audit.checks.host_names import check_lost_hosts
+from simswarm.analysis.audit.checks.route_labels import describe_port_changes
 from simswarm.analysis.audit.checks.upgrades import (
     describe_unsupported_changes,
     describe_version_changes,
@@ -167,14 +169,17 @@ def compare_versions(
     if deploy is not None:
         transition, observation = deploy
         context = Context(transition.new, {Deploy(): observation}, Deploy())
-        for found in check_deploy(transition, observation, new.checked_services):
+        lost_hosts, doubts = check_lost_hosts(old.audit_input, new.audit_input, transition)
+        for found in (*check_deploy(transition, observation, new.checked_services), *lost_hosts):
             service, weakness = found.service, found.weakness
             key = weakness.check, service
             if key in known and weakness.keys == UPDATE_KEY:
                 continue  # Every update of the old version got stuck too.
-            finding = build_finding(
-                context, service, weakness, transition.build_scenario(found.images)
-            )
+            if found in lost_hosts:
+                scenario = transition.build_call_scenario(service, weakness.subjects[0])
+            else:
+                scenario = transition.build_scenario(found.images)
+            finding = build_finding(context, service, weakness, scenario)
             change = transition.changes.get(service)
             inherited[key] = find_inherited_rules(
                 finding,
@@ -187,6 +192,7 @@ def compare_versions(
         caveats += (*transition.assumptions, *describe_moved_mounts(transition))
         caveats += (*describe_version_changes(transition), *describe_data_caveats(transition))
         unchecked += (*describe_unsupported_changes(transition), *describe_data_doubts(transition))
+        unchecked += (*doubts, *describe_port_changes(transition.changes))
         unchecked += _describe_unclear_results(transition, observation)
     return Comparison(
         findings,

@@ -37,6 +37,8 @@ class Cell(NamedTuple):
     has_lost_data: bool
     is_lower_bound: bool = False
     """True if another experiment of this kind has no result, and may have a worse effect."""
+    lacks_quorum: bool = False
+    """True if the downtime is indefinite only because no manager is left to replace the task."""
 
 
 class RoutineAssumption(NamedTuple):
@@ -225,7 +227,17 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
                 relocated = observations.get(Release(name, "relocated"))
                 moved = relocated.services.get(name) if relocated else None
                 has_lost_data |= moved is not None and moved.has_lost_data
-            table[name][column] = Cell(max(worst.seconds, compute_downtime(effect)), has_lost_data)
+            seconds = compute_downtime(effect)
+            lacks_quorum = (
+                isinstance(experiment, Crash)
+                and seconds == INDEFINITE
+                and not observation.leader
+                and not set(setup.profiles[name].nodes) <= set(experiment.nodes)
+            )
+            # Of two equal downtimes, the one that more managers wouldn't prevent counts.
+            if (seconds, not lacks_quorum) > (worst.seconds, not worst.lacks_quorum):
+                worst = Cell(seconds, has_lost_data, lacks_quorum=lacks_quorum)
+            table[name][column] = worst._replace(has_lost_data=has_lost_data)
     for name, column in _list_incomplete_cells(setup, observations):
         cell = table[name].pop(column, None)
         if cell is not None and (cell.seconds or cell.has_lost_data):

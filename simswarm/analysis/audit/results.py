@@ -6,8 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_findings
+from simswarm.analysis.audit.checks.host_names import describe_ambiguous_hosts
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
+from simswarm.analysis.audit.checks.route_labels import describe_router_conflicts
 from simswarm.analysis.audit.experiments.kinds import (
     Experiment,
     Patch,
@@ -74,6 +76,8 @@ class StackResults:
             *_describe_incomplete_experiments(self),
             *_describe_suspicious_results(self),
             *describe_doubtful_routes(self.setup, unreachable),
+            *describe_router_conflicts(self.setup),
+            *describe_ambiguous_hosts(self.setup),
         )
 
 

@@ -32,7 +32,7 @@ from typing import Any
 
 import msgspec
 
-from simswarm.check.invariant import Invariant
+from simswarm.check.invariant import CannotCheck, Invariant
 from simswarm.swarm.base.effects import Write, WriteMode
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
@@ -142,11 +142,19 @@ class RaftSafety:
         return len(self._committed)
 
     def has_committed_prefix(self, manager: str, index: Index) -> bool:
-        """Return True if a manager's log contains the committed entries up to `index`."""
+        """Return True if a manager's log contains the committed entries up to `index`.
+
+        Raises:
+            CannotCheck: The entry's commit violated state machine safety, so it wasn't recorded.
+        """
         log = self._logs.get(manager)
         if log is None or log.last < index:
             return False
-        return index <= log.floor or log.at(index) == self._committed[index - 1]
+        if index <= log.floor:
+            return True
+        if index > self.committed and self.machines.violations:
+            raise CannotCheck("the managers no longer agree on the committed log")
+        return log.at(index) == self._committed[index - 1]
 
     def force_new_cluster(self, manager: str, index: Index) -> None:
         """Handle `--force-new-cluster`: keep only this manager's log, up to `index`.

@@ -192,7 +192,7 @@ STRUCTS: Mapping[str, str] = {
     "request.ThrottleDevice": "Path! Rate:uint64!",
     "request.NetworkingConfig": "EndpointsConfig:map[string]EndpointSettings!",
     "request.ExecConfig": """Cmd:[]string! Env:[]string! Tty:bool! AttachStdin:bool!
-        AttachStdout:bool! AttachStderr:bool!""",
+        AttachStdout:bool! AttachStderr:bool! User:string! WorkingDir:string!""",
     "request.ExecStartCheck": "Detach:bool!",
     "request.VolumeCreateBody": """Name Driver DriverOpts:map[string]string!
         Labels:map[string]string! ClusterVolumeSpec:*ClusterVolumeSpec""",

@@ -67,6 +67,8 @@ class Client:
         """The request that it has sent: the command, or the opening of a session for it."""
         self._required = 0
         """The minimum log index that the response must reflect."""
+        self._is_required_committed = True
+        """False if that entry was only acknowledged to a client when the request was sent."""
         self._last_seen: dict[str, str | None] = {}
 
     def send_next_command(self, _: None) -> None:
@@ -110,7 +112,9 @@ class Client:
             else:
                 command = Command(self.name, 0, OPEN, "")
         self._request = command
-        self._required = max(clients.acknowledged, clients.committed())
+        committed = clients.committed()
+        self._required = max(clients.acknowledged, committed)
+        self._is_required_committed = self._required == committed
         timeout = clients.timeout // READ_TIMEOUT_DIVISOR if self._reads else clients.timeout
         self._send_request(command, timeout)
 
@@ -179,7 +183,7 @@ class Client:
                 request=f"{command.op} {command.key} {command.input or ''}".rstrip(" ."),
                 output=repr(response.output),
             )
-        clients.check(command, response, self._required)
+        clients.check(command, response, self._required, is_committed=self._is_required_committed)
         clients.record_completed(command, response)
         if command.op in (READ, GET) and isinstance(response.output, str | None):
             self._last_seen[command.key] = response.output
@@ -215,23 +219,31 @@ class Clients:
         """Returns the highest index that any member has applied, or 0 if members aren't inspected.
         """
         readers = plan.clients if plan.reads != "log" else 0
+        self.read_only = range(plan.clients + 1, plan.clients + readers + 1)
+        """The numbers of the additional clients that only read."""
         for name in range(1, plan.clients + readers + 1):
-            reads = name > plan.clients
+            reads = name in self.read_only
             client = Client(self, name, entropy.fork(f"client/{name}"), reads=reads)
             world.env.call_in(
                 entropy.integer(0, plan.think * MILLISECOND), client.send_next_command, None
             )
 
-    def check(self, command: Command, response: Done, min_index: int) -> None:
-        """Check that a response reflects all log entries up to the index `required`.
+    def check(
+        self, command: Command, response: Done, min_index: int, *, is_committed: bool = False
+    ) -> None:
+        """Check that a response reflects all log entries up to the index `min_index`.
+
+        Before the request, that entry was committed if `is_committed`, and otherwise acknowledged.
 
         Raises:
             InvariantViolated: The response is stale.
         """
         if self.checks_indexes and response.index:
-            text = "stale response: the {} of client {} reflects the log only up to entry {},"
-            text += " but entry {} was committed before the request"
-            values = command.op, command.client, response.index, min_index
+            text = "stale response: the {} of {} {} reflects the log only up to entry {},"
+            text += " but entry {} was {} before the request"
+            role = "read-only client" if command.client in self.read_only else "client"
+            status = "committed" if is_committed else "acknowledged to a client"
+            values = command.op, role, command.client, response.index, min_index, status
             self.checks.require(
                 "reads see acknowledged writes", response.index >= min_index, text, *values
             )

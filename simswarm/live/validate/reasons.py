@@ -82,24 +82,76 @@ def find_likely_reasons(
         *reasons,
     ]
     reasons += _describe_borderline_limits(missed)
-    only_docker = [
-        prediction.name
-        for prediction in missed
-        if "live" in prediction.real and prediction.real["live"].predicted is True
-    ]
-    if only_docker:
-        unless = ", unless a reason above explains it" if reasons else ""
-        reasons.append(
-            f"simswarm's nodes matched the simulation, but Docker's didn't "
-            f"({', '.join(only_docker)}): "
-            f"simswarm's model of Swarm differs from Docker{unless}. Trust Docker's column, and "
-            "please report it with the bundles"
-        )
+    reasons += _describe_docker_only_misses(missed, samples, observed, has_reasons=bool(reasons))
     return reasons or [
         "no measured time explains the mismatch: rerun with --runs 3 to rule out random "
         "variation, and "
         "view the runs side by side"
     ]
+
+
+def _describe_docker_only_misses(
+    missed: Sequence[Prediction],
+    samples: Sequence[Sample],
+    runs: Sequence[RealRun],
+    *,
+    has_reasons: bool,
+) -> Iterator[str]:
+    """Advise on the expectations that were predicted for simswarm's nodes, but not for Docker."""
+    docker_runs = [run for run in runs if run.column == "docker"]
+    explained, unexplained = [], []
+    for prediction in missed:
+        if "live" not in prediction.real or prediction.real["live"].predicted is not True:
+            continue
+        if _may_calibration_fix(prediction, samples, docker_runs):
+            explained.append(prediction.name)
+        else:
+            unexplained.append(prediction.name)
+    mismatch = "simswarm's nodes matched the simulation, but Docker's didn't"
+    if explained:
+        yield (
+            f"{mismatch} ({', '.join(explained)}): the times measured in Docker differ enough to "
+            "explain that, so calibrate first (--calibrate FILE), and report the miss only if it "
+            "remains"
+        )
+    if unexplained:
+        unless = ", unless a reason above explains it" if has_reasons else ""
+        yield (
+            f"{mismatch} ({', '.join(unexplained)}): simswarm's model of Swarm differs from "
+            f"Docker{unless}. Trust Docker's column, and please report it with the bundles"
+        )
+
+
+def _may_calibration_fix(
+    prediction: Prediction, samples: Sequence[Sample], docker_runs: Sequence[RealRun]
+) -> bool:
+    """Return True if the times that calibration would change add up to Docker's miss."""
+    cell, simulated = prediction.real["docker"], prediction.simulated.values
+    real = [*cell.values, *cell.lower_bounds]
+    if prediction.measure.unit != "s" or not simulated or not real:
+        return False
+    lowest, highest = prediction.measure.tolerance.widen(min(simulated), max(simulated))
+    for run in docker_runs:
+        differences = list(_list_calibration_differences(samples, run))
+        lost = sum(seconds for seconds in differences if seconds > 0)
+        gained = -sum(seconds for seconds in differences if seconds < 0)
+        if lost and max(simulated) < max(real) <= highest + lost:
+            return True
+        if gained and _is_too_fast(cell, prediction) and min(real) >= lowest - gained:
+            return True
+    return False
+
+
+def _list_calibration_differences(samples: Sequence[Sample], run: RealRun) -> Iterator[float]:
+    """Yield real minus simulated seconds for each notably different span that can be calibrated."""
+    simulated = [span for sample in samples for span in sample.spans]
+    for span in run.sample.spans:
+        is_emulated = span.quantity in IMAGE_QUANTITIES and span.image in run.stub_images
+        if span.is_setup or is_emulated:
+            continue
+        expected = _compute_median(simulated, span.quantity, span.image)
+        if expected is not None and not NOTABLE.allows(span.seconds, expected, expected):
+            yield span.seconds - expected
 
 
 def _explain_invariant_and_timer_differences(deciding: Sequence[Difference]) -> Iterator[str]:
@@ -151,39 +203,64 @@ def _explain_timing_differences(
     """Describe the measured machine and container timings that differ from the scenario's."""
     simulated = [span for sample in samples for span in sample.spans]
     for quantity, words in MACHINE_QUANTITIES.items():
-        if text := _compare_medians(simulated, runs, quantity, None):
+        for text, _ in _compare_medians(simulated, runs, quantity, None):
             yield f"{words} took {text}: --calibrate FILE saves the scenario with such times"
     for image in sorted({span.image for span in simulated if span.image}):
         is_stubbed = any(image in run.stub_images for run in runs)
         for quantity, words in IMAGE_QUANTITIES.items():
-            text = _compare_medians(simulated, runs, quantity, image)
-            if text and is_stubbed:
-                yield (
-                    f"the stub for {image} {words} {text}: it only emulates the scenario, so "
-                    "the machine was too busy for it; run your own image, or fewer hosts"
-                )
-            elif text:
-                yield f"{image} {words} {text}: --calibrate FILE saves the scenario with that time"
+            for text, is_slower in _compare_medians(simulated, runs, quantity, image):
+                if is_stubbed:
+                    cause = _explain_stub_time(quantity, is_slower=is_slower)
+                    yield f"the stub for {image} {words} {text}: {cause}"
+                else:
+                    yield (
+                        f"{image} {words} {text}: --calibrate FILE saves the scenario with that "
+                        "time"
+                    )
+
+
+def _explain_stub_time(quantity: Quantity, *, is_slower: bool) -> str:
+    """Say why a stub, which emulates the scenario's times, took another time than simulated."""
+    if is_slower:
+        return (
+            "it only emulates the scenario, so the machine was too busy for it; run your own "
+            "image, or fewer hosts"
+        )
+    if quantity == "healthy":
+        # Docker counts the start period from before the process is launched (moby/moby#47003).
+        return (
+            "its health check ran earlier than simulated; this happens if a slow start uses up "
+            "`start_period`, so that the first check follows `interval`, not `start_interval`"
+        )
+    return "it was faster than simulated, which can't explain a late result"
 
 
 def _compare_medians(
     simulated: Sequence[Span], runs: Sequence[RealRun], quantity: Quantity, image: str | None
-) -> str:
-    """Format the real and simulated medians if they differ notably; otherwise return ""."""
+) -> Iterator[tuple[str, bool]]:
+    """Format the real medians that differ notably from the simulated one, by direction.
 
-    def typical(spans: Iterable[Span]) -> float | None:
-        own = [span for span in spans if span.quantity == quantity and image in (None, span.image)]
-        return median(span.seconds for span in prefer_timeline_spans(own)) if own else None
-
-    expected = typical(simulated)
+    Yields:
+        The text, and True if the real medians in it are the slower ones.
+    """
+    expected = _compute_median(simulated, quantity, image)
     if expected is None:
-        return ""
-    parts = []
+        return
+    by_direction: dict[bool, list[str]] = {}
     for column in REAL_COLUMNS:
-        real = typical(span for run in runs if run.column == column for span in run.sample.spans)
+        spans = (span for run in runs if run.column == column for span in run.sample.spans)
+        real = _compute_median(spans, quantity, image)
         if real is not None and not NOTABLE.allows(real, expected, expected):
-            parts.append(f"{real:.1f} s {'live' if column == 'live' else 'in Docker'}")
-    return f"{' and '.join(parts)}, simulated {expected:.1f} s" if parts else ""
+            place = "live" if column == "live" else "in Docker"
+            by_direction.setdefault(real > expected, []).append(f"{real:.1f} s {place}")
+    for is_slower, parts in by_direction.items():
+        yield f"{' and '.join(parts)}, simulated {expected:.1f} s", is_slower
+
+
+def _compute_median(spans: Iterable[Span], quantity: Quantity, image: str | None) -> float | None:
+    """Return the median of a quantity for one image, or for all images if `image` is None."""
+    own = [span for span in spans if span.quantity == quantity and image in (None, span.image)]
+    return median(span.seconds for span in prefer_timeline_spans(own)) if own else None
 
 
 def describe_ignored_commands(scenario: Scenario, runs: Sequence[RealRun]) -> Iterator[str]:

@@ -30,6 +30,8 @@ STABLE_TIME: Duration = 5 * SECOND
 _POLL_PERIOD: Duration = 200 * MILLISECOND
 _REPORT_DELAY: Duration = 3 * SECOND
 """The time after which a problem is reported at a keyboard. Some problems resolve themselves."""
+_ROLLBACK_STATES = (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED)
+"""These don't fail the command in any supported client (docker/cli#2939, in 20.10 as #2964)."""
 _EXITED = "a task has exited, although it should keep running; give it a command such as `sleep 1d`"
 _INTERRUPT_HINT = "Still waiting. Ctrl-C ends the wait, and the operation continues without it."
 
@@ -67,22 +69,25 @@ async def wait_for_services(
     """Wait until each service has converged, and print a line when it has.
 
     Raises:
-        CommandError: An update has been paused or rolled back, the service or the node is gone,
-            or a script has waited for `WAIT_LIMIT`.
+        CommandError: An update or rollback has been paused, the service or the node is gone, or a
+            script has waited for `WAIT_LIMIT`.
     """
     playground = invocation.playground
     started, deadline = playground.session.now, invocation.compute_deadline(WAIT_LIMIT)
     view = playground.session.runner.simulation.view
-    is_rollback = selection.name == "service rollback" or selection.parsed.is_set("rollback")
-    waiting = [_Progress(view, id, is_rollback=is_rollback) for id in service_ids]
+    is_quiet = selection.parsed.is_set("quiet")
+    waiting = [_Progress(view, id) for id in service_ids]
     has_reported = False
     while waiting:
         await invocation.wait(_POLL_PERIOD)
         await require_daemon(invocation)
         now = playground.session.now
+        for progress in waiting:
+            if not is_quiet and (message := progress.take_rollback_message()):
+                await invocation.print(f"rollback: {message}")
         for progress in [progress for progress in waiting if progress.has_converged(now)]:
             waiting.remove(progress)
-            if not selection.parsed.is_set("quiet"):
+            if not is_quiet:
                 await invocation.print(f"verify: Service {progress.service_id} converged")
         if waiting and deadline is not None and now >= deadline:
             lines = [progress.describe() for progress in waiting]
@@ -99,8 +104,9 @@ async def wait_for_services(
 class _Progress:
     """The progress of one service towards its desired state."""
 
-    def __init__(self, view: ClusterView, service_id: str, *, is_rollback: bool) -> None:
-        self._view, self.service_id, self._is_rollback = view, service_id, is_rollback
+    def __init__(self, view: ClusterView, service_id: str) -> None:
+        self._view, self.service_id = view, service_id
+        self._has_reported_rollback = False
         self._stable_tasks: Collection[str] | None = None
         self._stable_since: Instant = 0
         self._earlier_failures = {task.id for task in self._list_tasks() if _has_failed(task)}
@@ -115,11 +121,19 @@ class _Progress:
     def _list_tasks(self) -> list[Task]:
         return list(self._service.tasks.values())
 
+    def take_rollback_message(self) -> str:
+        """Return the status message of a rollback when it is first seen, and otherwise ""."""
+        update = self._service.update
+        if update is None or update.state not in _ROLLBACK_STATES or self._has_reported_rollback:
+            return ""
+        self._has_reported_rollback = True
+        return update.message
+
     def has_converged(self, now: Instant) -> bool:
         """Observe the service, and return True once it has converged.
 
         Raises:
-            CommandError: The service will not converge to the requested spec.
+            CommandError: The update or its rollback has been paused.
         """
         service = self._service
         self._require_viable_update(service)
@@ -141,8 +155,6 @@ class _Progress:
                 raise CommandError(f"service update paused: {update.message}")
             case UpdateState.ROLLBACK_PAUSED:
                 raise CommandError(f"service rollback paused: {update.message}")
-            case UpdateState.ROLLBACK_COMPLETED if not self._is_rollback:
-                raise CommandError(f"service rolled back: {update.message}")
 
     def find_obstacle(self) -> str:
         """Return the reason why the service makes no progress, or "" if none is known."""

@@ -6,9 +6,11 @@ import re
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from simswarm.report.node_objects import NodeObjects
 from simswarm.report.task_path.path import Step, TaskPath
-from simswarm.swarm.base.time import MICROSECOND, SECOND
+from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -28,6 +30,8 @@ class SpecChange:
     """The calls that may have caused the change. A call is recorded only when it has ended."""
     is_call_certain: bool = False
     is_automatic_rollback: bool = False
+    is_rerun: bool = False
+    """True if the request left a job's spec unchanged, which still runs the job again."""
     paths: list[TaskPath] = field(default_factory=list)
     """The tasks that were created from this spec."""
 
@@ -37,7 +41,7 @@ class SpecChange:
         mode, replicas, image = record.get("mode"), record.get("replicas"), record.get("image")
         count = mode if mode != "replicated" else plural(replicas, "replica")
         spec = f"service {record.get('service')} ({count}, {shorten_digest(image)})"
-        text = f"stored {spec}"
+        text = f"began a new run of {spec}" if self.is_rerun else f"stored {spec}"
         if self.is_automatic_rollback:
             text = f"no request; an automatic rollback restored {spec}"
         elif len(self.calls) == 1:
@@ -67,7 +71,12 @@ class SwarmContext:
         """The current spec of each service."""
         self._changes: list[SpecChange] = []
         self._updates: dict[str, str | None] = {}
+        self._node_objects = NodeObjects()
+        self._joined_at: dict[str, Instant] = {}
+        """The time at which each machine's current node object was created."""
         self._node_states: dict[str, str] = {}
+        self._old_node_states: dict[str, str] = {}
+        """The state of the previous node object of each machine that has joined again."""
         self._drained: set[str] = set()
         self._outages: dict[str, str] = {}
         self._without_session: set[str] = set()
@@ -76,6 +85,10 @@ class SwarmContext:
     def on_record(self, record: TraceRecord) -> None:
         """Update the state with the next record of the trace."""
         node = record.node
+        if self._node_objects.on_record(record):
+            if record.kind in ("node.state", "node.removed"):
+                self._old_node_states[record.get("subject")] = record.get("to", "removed")
+            return
         match record.kind:
             case "service.spec" if record.get("action") == "remove":
                 self.specs.pop(record.get("service"), None)
@@ -88,7 +101,11 @@ class SwarmContext:
             case "call" if _SERVICE_WRITE.search(record.get("method")):
                 self._on_call(record)
             case "node.state":
-                self._node_states[record.get("subject")] = record.get("to")
+                subject = record.get("subject")
+                if record.get("from") is None:
+                    self._joined_at[subject] = record.t
+                    self._old_node_states[subject] = self._node_states.get(subject, "")
+                self._node_states[subject] = record.get("to")
             case "node.removed":
                 self._node_states[record.get("subject")] = "removed"
             case "node.availability" if record.get("to") == "drain":
@@ -152,6 +169,29 @@ class SwarmContext:
             change.calls.append(call)
             for path in change.paths:
                 path.steps[0] = change.build_step()
+        self._attribute_job_reruns(call, start)
+
+    def _attribute_job_reruns(self, call: TraceRecord, start: Instant) -> None:
+        """Attribute new tasks to a call that updated their job, but left its spec unchanged."""
+        words = re.split(r"[\s=]+", _HOST_FLAG.sub("", call.get("method")))
+        for service, old in self.specs.items():
+            if not old.record.get("mode").endswith("-job") or old.record.t >= start:
+                continue
+            if words[0] == "stack":
+                is_updated = f"Updating service {service} " in (call.get("result") or "")
+            else:
+                is_updated = "create" not in words[:2] and service in words
+            if not is_updated:
+                continue
+            # The second step of a path is the creation of its task.
+            paths = [path for path in old.paths if path.steps[1].t >= start]
+            t = min([call.t, *(path.steps[1].t for path in paths)])
+            leaders = [node for node, role in self._roles.items() if role == "leader"]
+            node = leaders[0] if len(leaders) == 1 else call.node
+            record = replace(old.record, t=t, node=node)
+            self.specs[service] = rerun = SpecChange(record, [call], is_rerun=True, paths=paths)
+            for path in paths:
+                path.steps[0] = rerun.build_step()
 
     def describe_missing_leader(self) -> str | None:
         """Return a reason if the trace shows that no manager is leading."""
@@ -178,7 +218,11 @@ class SwarmContext:
         if path.has_ended and path.state != "shutdown":
             cause = "" if path.oom_kill is None else f" ({path.oom_kill})"
             return f"it ended in the state {path.state}{cause}"
-        match self._node_states.get(path.node):
+        states = self._node_states
+        placements = [step.t for step in path.steps if step.component == "scheduler"]
+        if placements and placements[-1] < self._joined_at.get(path.node, placements[-1]):
+            states = self._old_node_states
+        match states.get(path.node):
             case "down":
                 return f"its node {path.node} is down"
             case "removed":

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple, TypeVar
 
+from simswarm.report.node_objects import NodeObjects
 from simswarm.report.story import describe_disk
 from simswarm.report.viewer.links import FaultyLinks
 from simswarm.report.viewer.node_data import NodeData, StoredData
@@ -123,6 +124,7 @@ class Tracks:
         self._awaited_volumes: dict[str, str] = {}
         self._links = FaultyLinks()
         self._data = NodeData()
+        self._node_objects = NodeObjects()
         for record in records:
             self.on_record(record)
 
@@ -136,6 +138,8 @@ class Tracks:
             self._update_node(node, data=data)
 
     def _on_committed_change(self, record: TraceRecord) -> None:
+        if self._node_objects.on_record(record):
+            return  # A machine is shown with its current node object.
         match record.kind:
             case "task.state" | "task.message" | "task.removed":
                 self._record_task_name(record)

@@ -9,7 +9,8 @@ an expectation that isn't met in time is undecided, since no protocol could meet
 Invariants:
     I1. A verdict is given once; `measured` and `margin` may be filled in later. At the end of the
         run it may be overruled, if a premise of the expectation didn't hold (`monitor.py`).
-        Only `leader_elected` withdraws a verdict earlier, if the new leader steps down at once.
+        A pass is withdrawn earlier only by a `StateChecker`, and by `leader_elected` if the new
+        leader steps down at once.
     I2. A checker whose start event never fired decides `undecided`, never `pass`.
     I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
         was exceeded in that part is still a failure.
@@ -341,6 +342,29 @@ class EventuallyChecker(ExpectationChecker):
             self.decide("undecided", deadline, f"{why} ({message})")
         else:
             self.decide("fail", deadline, message)
+
+
+class StateChecker(EventuallyChecker):
+    """Checks that the cluster reaches a state, which it may have been in before the check began.
+
+    When an event fires, its command has changed nothing yet. A pass at that instant is therefore
+    withdrawn if the state ends before the command returns.
+    """
+
+    def observe(self, now: Instant) -> None:
+        """Withdraw a pass that described the state before a command, and then observe as usual."""
+        after = self.check.after
+        if (
+            self.verdict == "pass"
+            and self.at == self.start
+            and isinstance(after, AfterEvent)
+            and not after.delay
+            and self.view.action_results.is_command_in_flight(after.id, now)
+            and self.evaluate(now, now) is None
+        ):
+            self.verdict = self.at = self.measured = self.margin = None
+            self.reported = False
+        super().observe(now)
 
 
 class AlwaysChecker(ExpectationChecker):

@@ -15,6 +15,7 @@ from simswarm.runner.expectations.checker import (
     EventuallyChecker,
     ExpectationChecker,
     ExpectationResult,
+    StateChecker,
     seconds,
 )
 from simswarm.runner.expectations.converged import ConvergedChecker
@@ -138,7 +139,7 @@ class NeverTrueChecker(ConditionHoldsChecker):
         super().close(now)
 
 
-class BecomesTrueChecker(EventuallyChecker):
+class BecomesTrueChecker(StateChecker):
     """Checks that a condition becomes true by a deadline (`eventually`)."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:

@@ -13,8 +13,8 @@ from typing import Any
 
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
-    EventuallyChecker,
     ExpectationResult,
+    StateChecker,
     seconds,
 )
 from simswarm.runner.state.ground_truth import runs_image
@@ -193,7 +193,7 @@ def get_bounds(check: Any) -> model.Bounds:
     return model.Bounds(None, check.max_difference if isinstance(check, model.Spread) else 0)
 
 
-class ReachesBoundsChecker(EventuallyChecker):
+class ReachesBoundsChecker(StateChecker):
     """Checks that a count is within its bounds by a deadline."""
 
     _frozen_count = ""

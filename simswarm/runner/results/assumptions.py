@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.assumptions import ARP_CACHE, DEFAULT_NETWORK_KEY, Assumption
+from simswarm.scenario.assumptions import ARP_CACHE, DEFAULT_NETWORK_KEY, HEALTH_CHECK, Assumption
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
@@ -269,7 +269,7 @@ def select_relevant_assumptions(
     assumptions: Iterable[Assumption], scenario: Scenario, usage: Usage
 ) -> list[Assumption]:
     """Return the assumptions of a run that can affect its expectations or its requests."""
-    is_about_tasks = bool(scenario.traffic) or any(map(_depends_on_tasks, scenario.expect))
+    is_about_tasks = bool(scenario.traffic) or any(map(depends_on_tasks, scenario.expect))
     idle = {
         format_image_key(image, field)
         for image in usage.pulled
@@ -279,7 +279,7 @@ def select_relevant_assumptions(
         if field in IMAGE_ASSUMPTIONS
     }
     if not is_about_tasks:
-        idle.add(DEFAULT_NETWORK_KEY)
+        idle |= {DEFAULT_NETWORK_KEY, HEALTH_CHECK}
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [
@@ -322,7 +322,8 @@ def depends_on_stored_data(scenario: Scenario) -> bool:
     return fills_a_disk or any(expectation.kind == "data_kept" for expectation in scenario.expect)
 
 
-def _depends_on_tasks(expectation: Expectation) -> bool:
+def depends_on_tasks(expectation: Expectation) -> bool:
+    """Return True unless an expectation is only about Raft or the time."""
     condition = getattr(expectation.check, "condition", None)
     if condition is None:
         return expectation.kind not in ("leader_elected", "raft")

@@ -94,6 +94,8 @@ class ActionResults:
     """Deployment → docker's error message."""
     unfinished: dict[str, str] = field(default_factory=dict)
     """Event id → reason, for long-running events (`patch`) that have not finished."""
+    response_times: dict[str, Instant | None] = field(default_factory=dict)
+    """Id of an event that has sent a command → the time of the first response, or None so far."""
     has_events: bool = False
     """True once any event has fired."""
     _effective: dict[str, None] = field(default_factory=dict)
@@ -127,6 +129,13 @@ class ActionResults:
         elif event not in self._succeeded:
             self.idle[event] = "; ".join(refusal.splitlines())
             self.refused[event] = None
+
+    def is_command_in_flight(self, event: str, now: Instant) -> bool:
+        """Return True if an event has sent a command that had no response before `now`."""
+        if event not in self.response_times:
+            return False
+        responded_at = self.response_times[event]
+        return responded_at is None or now <= responded_at
 
     def record_deployment(self, deployment: Deployment, error: str) -> None:
         """Record the result of a deployment. `error` is "" on success."""

@@ -12,6 +12,7 @@ from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
+from simswarm.runner.state.health_checks import HealthCheckUse
 from simswarm.runner.state.requests import Requests
 from simswarm.runner.state.split_brain import SplitBrain
 from simswarm.scenario.model.applications import Application
@@ -44,6 +45,7 @@ class ClusterView:
         """The periods in which `committed` followed only one of two working Raft groups."""
         self.data = DataUse(world, self.committed, self.truth)
         """The directories in which the running containers store data."""
+        self.health_checks = HealthCheckUse(self.committed)
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""

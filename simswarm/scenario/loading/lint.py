@@ -113,14 +113,17 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
 def _lint_cluster_and_times(reading: Reading) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     raft, managers, until = scenario.cluster.raft, scenario.cluster.managers, scenario.until
-    shortest = raft.election_tick * raft.tick
+    timeout = raft.election_tick * raft.tick
+    # A follower's timer starts at the last heartbeat, up to `heartbeat_tick` ticks before the
+    # leader fails, and its first tick can follow that heartbeat at once.
+    shortest = timeout - (raft.heartbeat_tick + 1) * raft.tick
     for index, expectation in enumerate(scenario.expect):
         elected = expectation.leader_elected
         if elected is not None and elected.within is not None and elected.within < shortest:
-            message = f"no election can finish within {format_duration(elected.within)}"
+            message = f"no election can finish within {format_duration(elected.within)} of a crash"
             hint = (
-                f"followers wait {format_duration(shortest)} to {format_duration(2 * shortest)}; "
-                f"try within: {format_duration(5 * shortest // 2)}"
+                f"followers wait {format_duration(shortest)} to {format_duration(2 * timeout)}; "
+                f"try within: {format_duration(5 * timeout // 2)}"
             )
             yield problem("W201", message, ("expect", index, "leader_elected", "within"), hint)
     if managers % 2 == 0:

@@ -81,8 +81,10 @@ EXPLANATIONS: dict[str, str] = {
     "quorum.",
     "E183": "No service uses a network of this name. Write the name that `docker network ls` "
     "shows, with the prefix of a named stack, or `any`.",
-    "W201": "The expectation can't pass with these settings: an election takes at least "
-    "`election_tick` ticks, 10 s with Swarm's defaults.",
+    "W201": "The deadline is too short for an election after the leader crashes. Followers wait "
+    "at least `election_tick` - `heartbeat_tick` - 1 ticks, 8 s with Swarm's defaults, "
+    "because their timers start at the last heartbeat. Only earlier faults, a fast clock "
+    "or a transfer of leadership can shorten this.",
     "W202": "An even number of managers tolerates no more failures than one manager fewer, and an "
     "even split leaves neither half with a quorum.",
     "W203": "The event is scheduled after the end of the run.",

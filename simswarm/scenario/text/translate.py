@@ -9,6 +9,7 @@ Invariant: none of pydantic's messages or URLs reach the user.
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from typing import Any, get_args, get_origin
@@ -89,11 +90,37 @@ class Translator:
         parent = (*self._base, *loc[:-1])
         cut = self._document.is_flow(parent) and _looks_like_comma_split_value(name)
         known = list_valid_keys(self._model, loc[:-1])
-        hint = COMMA_HINT if cut else suggest_key(name, known)
+        hint = COMMA_HINT if cut else self._suggest_nesting(loc) or suggest_key(name, known)
         if not hint and 0 < len(known) <= MAX_LISTED_KEYS:
             hint = f"keys are {', '.join(known)}"
         place = self._locate_value(loc, key=True)
         return self._document.problem("E101", f"unknown key '{name}'", place, hint)
+
+    def _suggest_nesting(self, loc: tuple[int | str, ...]) -> str:
+        """Return a hint if an event's unknown key belongs to its action, and otherwise ""."""
+        *parent, name = loc
+        event = self._data
+        try:
+            for part in parent:
+                event = event[part]
+        except (LookupError, TypeError):  # a validator has changed the shape of the data
+            return ""
+        if not isinstance(event, Mapping) or "at" not in list_valid_keys(self._model, loc[:-1]):
+            return ""
+        for verb, value in event.items():
+            if name not in list_valid_keys(self._model, (*parent, verb)):
+                continue
+            annotation: Any = self._model
+            for part in (*parent, verb):
+                annotation = _get_child_annotation(annotation, part)
+            shorts = [option.short for option in get_args(annotation) if hasattr(option, "short")]
+            first = "..."
+            if shorts and shorts[0] != name and isinstance(value, str):
+                first = f"{shorts[0]}: {value}"
+            moved = event[name]
+            text = moved if isinstance(moved, str) else json.dumps(moved, default=str)
+            return f"'{name}' belongs to '{verb}'; write `{verb}: {{{first}, {name}: {text}}}`"
+        return ""
 
     def _describe_invalid_value(
         self, kind: str, context: Mapping[str, Any], value: object

@@ -67,6 +67,7 @@ async def _start_exec(request: ApiRequest) -> Response:
     shell.variables.update(entry.partition("=")[::2] for entry in instance["Env"])
     shell.has_terminal = instance["Tty"]
     shell.user = instance["User"] or shell.user
+    shell.directory = instance["WorkingDir"] or shell.directory
     instance["Running"] = True
     request.daemon.emit_exec_event(
         "start", container.state, request.wall, request.ref, instance["Cmd"]

@@ -13,7 +13,7 @@ from simswarm.analysis.audit.report import Report
 from simswarm.scenario.loading.write import format_scenario_data
 
 CAREFUL = {"order": "start-first", "failure_action": "rollback", "monitor": "30s"}
-HEALTH = {"test": "true", "interval": "2s", "start_period": "60s"}
+HEALTH = {"test": "ready", "interval": "2s", "start_period": "60s"}
 
 
 class InProcess(Executor):

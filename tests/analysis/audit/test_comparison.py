@@ -236,7 +236,7 @@ WIKI = {
     "image": "mediawiki:1.41",
     "ports": ["80:80"],
     "volumes": ["/mnt/nfs/uploads:/var/www/html/images"],
-    "healthcheck": {"test": "true", "interval": "10s"},
+    "healthcheck": {"test": "ready", "interval": "10s"},
 }
 
 

@@ -95,3 +95,57 @@ def test_a_value_outside_a_range_differs_from_its_ends(measure, numbers, text):
 
 def test_the_report_shows_a_narrow_miss_with_enough_digits():
     assert "3.97 s is outside 4.00..7.50 s" in report(Outcome("pass", 3.97))
+
+
+def find_reasons(simulated, in_docker, seconds):
+    """Return the reasons for a Docker run that took `seconds`, where 5 s were simulated."""
+    seed = replace(SEED, spans=simulated)
+    sample = Sample({"x": Outcome("pass", seconds)}, {}, NOTHING, in_docker)
+    stubs = frozenset({"x:1"})
+    runs = [
+        RealRun("live", "", seed, {"live": {}}, stub_images=stubs),
+        RealRun("docker", "", sample, {"live": {}}, stub_images=stubs),
+    ]
+    return evaluate(SCENARIO, [seed] * 20, runs).reasons
+
+
+@pytest.mark.parametrize(
+    ("quantity", "real", "cause"),
+    [
+        ("healthy", 1.7, "its health check ran earlier"),
+        ("listen", 1.7, "it was faster"),
+        ("stop", 1.7, "it was faster"),
+        ("healthy", 9.0, "the machine was too busy"),
+    ],
+)
+def test_a_busy_machine_is_blamed_only_for_a_stub_that_was_slower(quantity, real, cause):
+    reasons = find_reasons((Span(quantity, 5.0, "x:1"),), (Span(quantity, real, "x:1"),), 12.0)
+    (reason,) = [reason for reason in reasons if reason.startswith("the stub")]
+    assert cause in reason
+    assert ("too busy" in reason) is (real > 5.0)
+
+
+@pytest.mark.parametrize(
+    ("starts", "seconds", "is_explained"),
+    [
+        ([7.0], 10.5, True),
+        ([5.5, 5.5, 5.5], 10.5, True),
+        ([5.5], 10.5, False),
+        ([4.0], 10.5, False),
+        ([0.5], 10.5, False),
+        ([0.5], 2.0, True),
+        ([7.0], 2.0, False),
+    ],
+)
+def test_calibration_comes_before_a_bug_report_if_measured_times_cover_the_miss(
+    starts, seconds, is_explained
+):
+    real = tuple(Span("start", start) for start in starts)
+    last = find_reasons((Span("start", 3.5),), real, seconds)[-1]
+    assert ("calibrate first" in last) is is_explained
+    assert ("model of Swarm differs" in last) is not is_explained
+
+
+def test_a_slow_stub_is_no_reason_to_calibrate():
+    reasons = find_reasons((Span("listen", 1.0, "x:1"),), (Span("listen", 9.0, "x:1"),), 10.5)
+    assert "calibrate first" not in reasons[-1]

@@ -10,6 +10,7 @@ from simswarm.live.compare.tolerances import EXACT, LATENCY, TIMER, WORK, Tolera
 from simswarm.live.validate.prediction import Prediction, build_measure, evaluate_predictions
 from simswarm.live.validate.reasons import describe_ignored_commands, find_likely_reasons
 from simswarm.live.validate.runs import Outcome, RealColumn, RealRun, Sample
+from simswarm.live.validate.score import compute_scores
 from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
 
@@ -39,6 +40,15 @@ def judged(*runs: RealRun, seeds: Sequence[Outcome] = SEEDS) -> Prediction:
 )
 def test_a_time_is_predicted_up_to_the_stated_tolerance(seconds, predicted):
     assert judged(real(Outcome("pass", seconds))).predicted is predicted
+
+
+def test_the_score_uses_a_median_only_if_censored_seeds_cannot_change_it():
+    def compute_error(seeds):
+        prediction = judged(real(Outcome("pass", 15.0)), seeds=seeds)
+        return compute_scores([prediction], [], [])["expectations"].mean_error
+
+    assert compute_error([*SEEDS, NEVER, NEVER]) == 0.5
+    assert compute_error([SEEDS[0], NEVER, NEVER]) is None
 
 
 def test_another_verdict_is_a_miss_even_within_the_tolerance():

@@ -144,7 +144,7 @@ def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
         "as it is written: Docker's swarm ignores the Raft setting 'tick'"
     )
     assert found.reasons[1].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
-    assert "simswarm's model of Swarm differs" in found.reasons[-1]
+    assert "calibrate first" in found.reasons[-1]
     report = "\n".join(format_validation_report(found, everything=False))
     assert "20 seeds can miss a rare outcome" in report
 

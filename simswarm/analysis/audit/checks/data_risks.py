@@ -13,7 +13,7 @@ class Loss:
     """A change whose effect on the data is known. It is reported as a finding."""
 
     effect: str
-    """What happens to the service, such as `starts without its data`."""
+    """The consequence for the service, such as `starts without its data`."""
     cause: str
     key: str
     """The key of the service that has changed."""

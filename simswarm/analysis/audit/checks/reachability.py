@@ -14,6 +14,7 @@ from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mista
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.reachability import find_unreachable_hosts
 from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.traefik.backends import select_traefik_labels
 from simswarm.swarm.base.time import MINUTE
 
 _POLLING_TIME = 3 * MINUTE
@@ -31,14 +32,12 @@ def list_reachability_probes(setup: Setup, services: Services) -> Iterator[Probe
 
 def _probe_calls(setup: Setup, caller: KnownService, services: Services) -> Probe | None:
     declared = setup.audit_input.scenario.applications.get(caller.name, Application()).calls
-    assumptions: tuple[str, ...] = ()
     if declared is None:
         mentions = list(find_unreachable_hosts(caller, services))
         if not mentions:
             return None
         hosts = list(dict.fromkeys(mention.host for mention in mentions))
         evidence = mentions[0].evidence
-        assumptions = (f"{caller.name} needs {hosts[0]} (applications.SERVICE.calls)",)
     else:
         hosts = [
             call.names[0]
@@ -51,14 +50,12 @@ def _probe_calls(setup: Setup, caller: KnownService, services: Services) -> Prob
         evidence = f"applications.{caller.name}.calls"
     callees = [services.find_meant_by_caller(host, caller)[0] for host in hosts]
     cause, fix = _explain_missing_name(caller, callees[0], hosts[0])
-    if _is_on_external_network(caller):
-        assumptions += (f"no other stack on its networks has a service {hosts[0]}",)
     weakness = Weakness(
         "unreachable",
         f"{caller.name} can't reach {', '.join(hosts)}, so every call fails",
         f"{cause} ({evidence})",
         ("networks",),
-        assumptions=assumptions,
+        assumptions=list_call_assumptions(caller, hosts[0], is_declared=declared is not None),
         expectation={"availability": {"service": caller.name, "max_downtime": "0s"}},
         subjects=tuple(hosts),
     )
@@ -70,6 +67,16 @@ def _probe_calls(setup: Setup, caller: KnownService, services: Services) -> Prob
         other_services=tuple(callee.name for callee in callees),
         applications={caller.name: {"calls": hosts}},
     )
+
+
+def list_call_assumptions(caller: KnownService, host: str, *, is_declared: bool) -> tuple[str, ...]:
+    """Return the assumptions under which a name that doesn't resolve is an outage."""
+    assumptions = (
+        [] if is_declared else [f"{caller.name} needs {host} (applications.SERVICE.calls)"]
+    )
+    if _is_on_external_network(caller):
+        assumptions.append(f"no other stack on its networks has a service {host}")
+    return tuple(assumptions)
 
 
 def _is_on_external_network(service: KnownService) -> bool:
@@ -122,6 +129,28 @@ def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> 
             if own:
                 reason = f"{own[0].message}; {own[0].hint}"
             yield f"whether the proxy reaches {name}: {reason}"
+        elif profile.has_unknown_proxy and _is_hidden_from_traefik(name, setup.services):
+            yield (
+                f"whether the proxy reaches {name}: it is only on its stack's own networks, and "
+                "Traefik is in no audited stack; add Traefik's network, or audit its stack too"
+            )
+
+
+def _is_hidden_from_traefik(name: str, services: Services) -> bool:
+    """Return True if nothing suggests that a Traefik outside the audit shares a network with it."""
+    service = services.by_name[name]
+    labels = select_traefik_labels(service.spec.labels)
+    if not labels or any(proxies.detect_proxy_program(other) == "traefik" for other in services):
+        return False
+    # Another stack can join a private network too. A label that names one suggests that it does.
+    named = (value for key, value in labels.items() if key.endswith(".network"))
+    if any(services.match_network(network, service.names) for network in named):
+        return False
+    networks = service.origin[0].networks if service.origin else ()
+    return not any(
+        (network.external or network.name) and (network.name or key) in service.names
+        for key, network in networks
+    )
 
 
 def _list_mistakes(setup: Setup, services: Services) -> list[TraefikMistake]:

@@ -137,6 +137,18 @@ class Transition:
             "events": [*scenario.get("events", ()), *events],
         }
 
+    def build_call_scenario(self, caller: str, host: str) -> Json:
+        """Return the deploy as a scenario in which a service calls a name of the old version."""
+        scenario = self.build_scenario()
+        events = [event for event in scenario["events"] if "remove" not in event]
+        if dropped := self._list_dropped_services():
+            events.append({"at": format_duration(self.old.first_event_time), "remove": dropped})
+        applications: Json = {
+            name: {"calls": []} for name in (*self.old.profiles, *self.new.profiles)
+        }
+        applications[caller] = {"calls": [host]}
+        return scenario | {"applications": applications, "events": events}
+
     def _list_dropped_services(self) -> list[str]:
         return [name for name in self.old.profiles if name not in self.new.profiles]
 

@@ -19,6 +19,7 @@ from simswarm.analysis.audit.fixes.safety import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
+from simswarm.scenario.traefik.settings import read_provider
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
@@ -103,14 +104,14 @@ def _build_update_settings(
             set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
         if update.max_failure_ratio * profile.tasks >= 1:
             set_update_key("max_failure_ratio", _NO_FAILURE_RATIO)
-    elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(profile)):
+    elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(setup, profile)):
         keys["deploy", "labels", label] = "true"
         parts.append(f"the label {label}")
         tradeoff.append("load balancing moves from Traefik to Swarm")
     return Proposal(", ".join(parts), keys, tuple(tradeoff))
 
 
-def _get_virtual_ip_label(profile: Profile) -> str:
+def _get_virtual_ip_label(setup: Setup, profile: Profile) -> str:
     """Return the label that makes Traefik use the service's virtual IP.
 
     Return an empty string if the service uses sticky sessions, DNS round robin or Traefik 1 labels.
@@ -120,5 +121,9 @@ def _get_virtual_ip_label(profile: Profile) -> str:
     is_version_1 = any(key.startswith(("traefik.port", "traefik.frontend")) for key in keys)
     if is_version_1 or any("sticky" in key for key in keys) or (endpoint and endpoint.mode):
         return ""
-    provider = "swarm" if any(key.startswith("traefik.swarm.") for key in keys) else "docker"
-    return f"traefik.{provider}.lbswarm"
+    assert profile.route is not None, "a polled service has a route"
+    proxy = setup.services.by_name[profile.route.path[0]]
+    groups = read_provider(proxy.spec.task.container, proxy.configs).label_groups
+    # Traefik ignores a service that mixes the two groups.
+    used = (group for group in groups if any(key.startswith(f"traefik.{group}.") for key in keys))
+    return f"traefik.{next(used, groups[0])}.lbswarm"

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
 from simswarm.files.problems import Place
 from simswarm.scenario.loading.stack_files import LoadedStack, Source
 from simswarm.scenario.model.stack import Stack
@@ -54,6 +55,9 @@ class StackOrigin:
         path = ("services", *([self.keys.get(service, service)] if service else []), *keys)
         # Of the files that have the whole path the last one counts, but it only adds to a service.
         ordered = self.sources[::-1] if keys else self.sources
+        if keys[-1:] == ("labels",):
+            # Labels are merged, and the one that a generated override adds has been tested.
+            ordered = sorted(ordered, key=lambda own: OVERRIDE_HEADER in own.document.first_line)
         source = max(
             ordered,
             key=lambda candidate: _count_existing_path_keys(

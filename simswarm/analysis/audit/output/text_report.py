@@ -177,6 +177,11 @@ class TextReport:
             yield "   ".join(map(str.ljust, row, widths)).rstrip()
         if any(cell.has_lost_data for cells in effects.values() for cell in cells.values()):
             yield "* with data loss"
+        if stalled := [
+            name for name in effects if any(cell.lacks_quorum for cell in effects[name].values())
+        ]:
+            text = f"for {', '.join(stalled)} only if the node failure also costs the quorum"
+            yield from self._wrap("indefinite ", f"{text} [managers]")
         if any("-" in row[1:] for row in rows):
             yield from self._wrap("- ", self._explain_dash())
 

@@ -64,7 +64,7 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             ("outage", "never-starts", "app"),
         ),
         (
-            worker({"test": "true", "interval": "5s"}),
+            worker({"test": "ready", "interval": "5s"}),
             {"cluster": SMALL, "images": {"app:1": {"listen": "45s"}}},
             ("outage", "slow-start", "app"),
         ),

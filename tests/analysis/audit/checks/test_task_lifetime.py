@@ -69,7 +69,7 @@ def test_exhausted_attempts_are_named_before_an_exit_with_0(tmp_path):
     ],
 )
 def test_an_impatient_health_check_stops_a_slow_release(tmp_path, update, start_period, outcomes):
-    health = {"test": "true", "interval": "3s", "start_period": start_period}
+    health = {"test": "ready", "interval": "3s", "start_period": start_period}
     service = {"image": "app:1", "healthcheck": health, "deploy": {"update_config": update}}
     findings = list_findings(tmp_path, service, Release("app", "slow", SLOW_START))
     assert [finding.message for finding in findings] == [

@@ -40,7 +40,7 @@ EVERY_KEY = {
             "stop_grace_period": "1s",
             "ulimits": {"nofile": {"soft": 1, "hard": 2}},
             "logging": {"driver": "json-file", "options": {"max-size": "1m"}},
-            "healthcheck": {"test": ["CMD", "true"], "interval": "1s", "retries": 1},
+            "healthcheck": {"test": ["CMD", "ready"], "interval": "1s", "retries": 1},
             "ports": ["80:80", {"target": 81, "published": 81, "mode": "host", "protocol": "tcp"}],
             "networks": ["front"],
             "secrets": ["key", {"source": "outer", "target": "b", "mode": 256}],

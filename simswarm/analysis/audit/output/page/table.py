@@ -28,7 +28,7 @@ def render_table(report: Report) -> str:
     head = "".join(f'<th scope="col">{column}</th>' for column in ("service", *COLUMNS))
     rows = []
     for service, cells in report.effects.items():
-        entries = [entry for entry in report.entries if entry.finding.service == service]
+        entries = [entry for entry in report.entries if entry.finding.service in (service, None)]
         row = "".join(_render_cell(cells.get(column), column, entries) for column in COLUMNS)
         rows.append(f'<tr><th scope="row">{escape_html(service)}</th>{row}</tr>')
     return (
@@ -56,8 +56,10 @@ def _render_cell(cell: Cell | None, column: str, entries: Sequence[Entry]) -> st
 
 
 def _explains(entry: Entry, cell: Cell, column: str) -> bool:
-    """Return True if a finding of the cell's service is about what the cell shows."""
+    """Return True if a finding of the cell's service or the swarm is about what it shows."""
     finding = entry.finding
+    if cell.lacks_quorum or finding.service is None:
+        return cell.lacks_quorum and finding.check == "managers"
     if finding.check == "data-left-behind" and cell.has_lost_data:
         return True
     if finding.check == "patching":  # Its worst experiment may be a failure after the maintenance.

@@ -1,0 +1,37 @@
+"""Describes the end of the scenario events whose undoing leaves no other record in the trace."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from simswarm.swarm.base.trace import TraceRecord
+
+
+class EndingNarrator:
+    """Converts the end of an event's `for` to a story sentence."""
+
+    def __init__(self) -> None:
+        self._outages: list[str | None] = []
+        """The ids of the events that keep the registry down."""
+        self._image_changes: defaultdict[str | None, set[str]] = defaultdict(set)
+        """Event id → the texts of its image changes. Events without an id share one entry."""
+
+    def on_record(self, record: TraceRecord) -> str:
+        """Process an `event` record, and return the sentence for its end, or "" if it has none."""
+        id, text = record.get("id"), str(record.get("text"))
+        match record.get("action"), bool(record.get("undone")):
+            case "registry", False:
+                self._outages = [*self._outages, id] if text.endswith("down") else []
+            case "registry", True if id in self._outages:
+                self._outages.remove(id)
+                if self._outages:
+                    return "a registry outage ends, but another one continues"
+                return "the registry is up again"
+            case "image", False:
+                self._image_changes[id].add(text)
+            case "image", True:
+                texts = self._image_changes[id]
+                return f"the change of {min(texts) if len(texts) == 1 else 'an image'} ends"
+            case "replay", True:
+                return "the replay of old messages ends"
+        return ""

@@ -1,0 +1,155 @@
+"""Host names and Traefik labels that break a call or a route don't pass unnoticed."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.analysis.audit.assumptions import list_host_assumptions
+from simswarm.analysis.audit.checks.host_names import check_lost_hosts, describe_ambiguous_hosts
+from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
+from simswarm.analysis.audit.checks.route_labels import (
+    describe_port_changes,
+    describe_router_conflicts,
+)
+from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.experiments.transition import pair_services, plan_transition
+from simswarm.analysis.audit.fixes.releases import propose_release_fix
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.stack_names import StackArgument
+from simswarm.analysis.audit.inputs.versions import read_versions
+from simswarm.analysis.audit.output.page.table import render_table
+from tests.analysis.audit.audited import audited
+from tests.analysis.audit.checks.test_reachability import ROUTE, api, traefik, web
+from tests.analysis.audit.probed import TWO_NODES, set_up
+from tests.analysis.audit.test_comparison import compare, write_stack
+
+DB = {"image": "prices:1"}
+
+
+def client(host, password="pw"):
+    return {"image": "api:1", "environment": {"DB_URL": f"pg://app:{password}@{host}:5432/app"}}
+
+
+def check_hosts(folder, old, new):
+    before, after = set_up(folder, old), set_up(folder, new)
+    inputs = before.audit_input, after.audit_input
+    return check_lost_hosts(*inputs, plan_transition(*inputs, before.profiles, after.profiles))
+
+
+@pytest.mark.parametrize("password", ["pw", "${DB_PASSWORD}"])
+@pytest.mark.parametrize(
+    ("host", "services", "expected"),
+    [
+        ("db", {"pg": DB}, (1, 0)),
+        ("db", {}, (1, 0)),
+        ("bd", {"db": DB}, (0, 1)),
+        ("pg", {"pg": DB}, (0, 0)),
+        ("db", {"pg": DB | {"networks": {"default": {"aliases": ["db"]}}}}, (0, 0)),
+    ],
+)
+def test_a_host_that_only_the_old_version_resolves_is_reported(
+    tmp_path, monkeypatch, password, host, services, expected
+):
+    monkeypatch.setenv("DB_PASSWORD", "correct-horse-battery")
+    old = {"api": client("db", password), "db": DB}
+    found = check_hosts(tmp_path, old, {"api": client(host, password)} | services)
+    assert tuple(map(len, found)) == expected
+
+
+@pytest.mark.parametrize(("old", "new"), [("db", "db.example.com"), ("legacy", "other")])
+def test_a_move_to_a_qualified_host_or_between_unknown_hosts_is_no_doubt(tmp_path, old, new):
+    versions = ({"api": client(host), "db": DB} for host in (old, new))
+    assert check_hosts(tmp_path, *versions) == ([], [])
+
+
+@pytest.mark.slow
+def test_the_scenario_of_a_lost_host_shows_the_caller_down(tmp_path):
+    report = compare(tmp_path, {"api": client("db"), "db": DB}, {"api": client("db"), "pg": DB})
+    (finding,) = (finding for finding in report.findings if finding.check == "unreachable")
+    assert report.decide_verdict() == "fail"
+    assert simswarm.run(finding.scenario).verdict == "fail"
+
+
+@pytest.mark.parametrize(
+    ("host", "count"), [("bd", 1), ("db", 0), ("localhost", 0), ("10.0.0.5", 0), ("a.example", 0)]
+)
+def test_an_unknown_single_label_host_is_an_assumption(tmp_path, host, count):
+    setup = set_up(tmp_path, {"api": client(host), "db": DB})
+    assert len(list(list_host_assumptions(setup.audit_input))) == count
+
+
+@pytest.mark.parametrize(
+    ("host", "network", "count"), [("db", "public", 1), ("a_db", "public", 0), ("db", "own", 0)]
+)
+def test_a_name_that_two_stacks_share_is_not_checked(tmp_path, host, network, count):
+    networks, public = {"public": {"external": True}, "own": {}}, {"networks": ["public"]}
+    stacks = {
+        "a": {"api": client(host) | public, "db": DB | public},
+        "b": {"db": DB | {"networks": [network]}},
+    }
+    files = [
+        write_stack(tmp_path / f"{name}.yml", services, networks=networks)
+        for name, services in stacks.items()
+    ]
+    arguments = [StackArgument((file,), file.stem) for file in files]
+    setup = build_setup(read_versions(arguments, None, InputOptions(), print).current)
+    assert len(list(describe_ambiguous_hosts(setup))) == count
+
+
+@pytest.mark.parametrize(
+    ("network", "count"), [({}, 1), ({"external": True}, 0), ({"name": "public"}, 0)]
+)
+def test_a_private_network_is_doubtful_if_traefik_is_not_audited(tmp_path, network, count):
+    file = write_stack(tmp_path / "stack.yml", {"web": web("net")}, networks={"net": network})
+    setup = build_setup(read_audit_input([file], InputOptions()))
+    assert len(list(describe_doubtful_routes(setup, ()))) == count
+
+
+@pytest.mark.parametrize(("rule", "count"), [("Host(`shop.example`)", 0), ("Host(`other`)", 1)])
+def test_a_router_with_two_rules_is_not_checked(tmp_path, rule, count):
+    other = web("front", labels=ROUTE | {"traefik.http.routers.web.rule": rule})
+    setup = set_up(tmp_path, {"proxy": traefik(), "web": web("front"), "other": other})
+    assert len(list(describe_router_conflicts(setup))) == count
+
+
+@pytest.mark.parametrize(("old", "new", "count"), [(80, 81, 1), (80, 80, 0), (81, 82, 0)])
+def test_ports_that_no_longer_agree_are_not_checked(tmp_path, old, new, count):
+    checks = ({"healthcheck": {"test": f"curl localhost:{port}"}} for port in (old, new))
+    versions = [set_up(tmp_path, {"web": web("front") | check}).profiles for check in checks]
+    assert len(list(describe_port_changes(pair_services(*versions)))) == count
+
+
+@pytest.mark.parametrize(
+    ("tag", "labels", "group"),
+    [
+        ("v3.3", {}, "swarm"),
+        ("v3.1", {}, "docker"),
+        ("v3.3", {"traefik.docker.network": "a_front"}, "docker"),
+    ],
+)
+def test_the_lbswarm_label_suits_the_version_and_the_other_labels(tmp_path, tag, labels, group):
+    service = api(deploy={"replicas": 2, "labels": ROUTE | labels})
+    setup = set_up(tmp_path, {"proxy": traefik(image=f"traefik:{tag}"), "web": service})
+    proposal = propose_release_fix(setup, setup.profiles["web"], is_broken=False)
+    assert ("deploy", "labels", f"traefik.{group}.lbswarm") in proposal.keys
+
+
+def test_labels_are_located_in_the_users_file_rather_than_the_generated_override(tmp_path):
+    stack = write_stack(tmp_path / "stack.yml", {"web": web()})
+    fixes = write_stack(tmp_path / "fixes.yml", {"web": {"deploy": {"labels": {"a": "b"}}}})
+    fixes.write_text(f"# {OVERRIDE_HEADER} web.\n{fixes.read_text()}")
+    audit_input = read_audit_input([stack, fixes], InputOptions())
+    (name,) = audit_input.origins[0].keys
+    assert audit_input.locate_key(name, "deploy", "labels").file.endswith("stack.yml")
+
+
+@pytest.mark.slow
+def test_a_downtime_that_lasts_for_lack_of_a_quorum_is_linked_to_the_managers(tmp_path):
+    pinned = DB | {"deploy": {"placement": {"constraints": ["node.hostname == m1"]}}}
+    report = audited(tmp_path, {"free": DB, "pinned": pinned}, cluster=TWO_NODES)
+    assert report.effects["free"]["node failure"].lacks_quorum
+    assert not report.effects["pinned"]["node failure"].lacks_quorum
+    assert render_table(report).count('href="#managers"') == 1

@@ -1,0 +1,87 @@
+"""A test can't pass if one of its swarm's actions never took effect."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from simswarm.runner.cluster import CommandFailed
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.testing.recorded import RecordedCluster
+
+pytest_plugins = ["pytester"]
+
+
+@pytest.mark.parametrize(
+    ("action", "reason"),
+    [
+        ({"partition": [["m1", "w1"]]}, "the partition has no effect"),
+        ({"crash": {"target": "m1", "at_effect": 100_000}}, "never reached effect"),
+        ({"pause": "w1"}, "w1 is down"),
+        ({"demote": "m1"}, "had not finished"),
+        ({"docker": "network create -d overlay x"}, "had not finished"),
+    ],
+)
+@pytest.mark.parametrize("may_fail", [False, True])
+def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason, may_fail):
+    swarm = RecordedCluster(1, 1)
+    swarm.crash("w1")
+    swarm.act(**action, may_fail=may_fail)
+    messages = swarm.describe_ineffective_actions()
+    assert [reason in message for message in messages] == ([] if may_fail else [True])
+
+
+def test_caught_failures_needless_repairs_and_a_final_fault_are_not_reported():
+    swarm = RecordedCluster(1, 1)
+    with pytest.raises(CommandFailed):
+        swarm.docker("service rm missing")
+    swarm.act(demote="m1")
+    with pytest.raises(CommandFailed):
+        swarm.advance(1)
+    swarm.heal()
+    swarm.restart("all")
+    swarm.crash("m1")
+    with pytest.raises(CommandFailed):
+        swarm.drain("w1")
+    swarm.crash("w1")
+    assert swarm.describe_ineffective_actions() == []
+
+
+@pytest.mark.slow
+def test_the_plugin_fails_a_test_whose_fault_had_no_effect(pytester):
+    pytester.makepyfile("def test_it(new_swarm): new_swarm(1, 0).partition('m1')")
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*may_fail=True*", "event 1 (partition): *has no effect*"])
+
+
+@given(seed=st.integers(0, 9))
+@settings(max_examples=2, database=None, deadline=None)
+def test_a_fault_may_miss_in_a_hypothesis_example(new_swarm, seed):
+    new_swarm(1, 0, seed).partition("m1")
+
+
+EARLY_VIOLATION = """
+from hypothesis import given, settings, strategies as st
+from simswarm.swarm.raft.raft import Raft
+
+CORRECT = Raft.send_durable
+
+@given(seed=st.integers(0, 9))
+@settings(max_examples=2, deadline=None, database=None, derandomize=True)
+def test_it(new_swarm, seed):
+    Raft.send_durable = Raft.send if seed == 0 else CORRECT
+    new_swarm(3, 0, seed).advance(5)
+"""
+
+
+@pytest.mark.slow
+def test_a_violation_in_an_earlier_hypothesis_example_fails_the_test(pytester):
+    pytester.makepyfile(EARLY_VIOLATION)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*the swarm violated an invariant*"])
+
+
+def test_the_argument_mutant_is_refused_with_a_hint(new_swarm):
+    with pytest.raises(ScenarioError, match=r"'x-mutant' to simulate"):
+        new_swarm(mutant="R20")
