@@ -33,7 +33,6 @@ from simswarm.files.userfiles import (
     OptionalOutput,
     check_outputs,
     check_writable,
-    open_file,
     protecting_inputs,
     read_file,
     real_path,
@@ -214,6 +213,8 @@ def hunt(
     check_outputs({}, out)
     with OptionalOutput("pages and tests") if out == FINDINGS else nullcontext():
         check_writable(out / "finding.html")
+    if not name:
+        _refuse_file_with_node_classes(file)
     packages = extensions.split(",") if extensions else []
     if name and packages:
         raise InvalidUsage(
@@ -238,7 +239,7 @@ def hunt(
             )
             tests = [finding.as_test(name) for finding in report.findings]
     except InvalidSpec as error:
-        raise InvalidUsage(error.message.removeprefix("lab: ")) from error
+        raise InvalidUsage(_reword_for_command_line(error.message)) from error
     except KeyboardInterrupt as interrupt:
         for note in getattr(interrupt, "__notes__", ()):
             warn(*note.splitlines())
@@ -247,6 +248,24 @@ def hunt(
     if report.findings:
         raise typer.Exit(FAILED)
     raise typer.Exit(OK if report.held else UNDECIDED)
+
+
+def _refuse_file_with_node_classes(file: str) -> None:
+    """Raise `InvalidUsage` if a file that would run as a Maelstrom program defines lab nodes."""
+    from simswarm.lab.node_classes import find_node_classes
+
+    if classes := find_node_classes(Path(file)):
+        raise InvalidUsage(
+            f"without :CLASS, {file} would run as a Maelstrom program, but it defines node "
+            f"classes ({', '.join(classes)}); did you mean {file}:{classes[0]}?"
+        )
+
+
+def _reword_for_command_line(message: str) -> str:
+    """Replace the Python arguments in one of the lab's error messages with their options."""
+    message = message.replace("from ops, and set repeat=False", "from --ops, and pass --no-repeat")
+    message = message.replace("lab: max_election_timeout ", "--max-election-timeout ")
+    return message.removeprefix("lab: ")
 
 
 def _restart_with_fixed_hash_seed() -> None:
@@ -304,33 +323,38 @@ def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, na
     header = f"# Found by simswarm lab hunt in {identify_file(file, out)!r}\n"
     findings = []
     for finding, source in zip(report.findings, tests, strict=True):
-        stem = _choose_file_stem(out, f"{name or file.stem}_{finding.name}", header)
+        test_source = header + (imports + source if name else source)
+        stem = _choose_file_stem(out, f"{name or file.stem}_{finding.name}", test_source)
         page, test = out / f"{stem}.html", out / f"test_{stem}.py"
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
         fields |= {"message": finding.outcome.message, "page": None, "test": None}
         with OptionalOutput("pages and tests"):
             finding.save_page(page)
-            write_file(test, header + (imports + source if name else source))
+            write_file(test, test_source)
             fields |= {"page": str(page), "test": str(test)}
         findings.append(fields)
     verdict = "passed" if report.held else "undecided"
     if findings:
         verdict = "violated"
-    result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": str(report)}
+    text = report.format_for_command_line()
+    result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": text}
     saved = [f"saved {row['page']} and {row['test']}" for row in findings if row["test"]]
-    print_result(result, lambda: put(*str(report).split("\n"), *saved))
+    print_result(result, lambda: put(*text.split("\n"), *saved))
 
 
-def _choose_file_stem(out: Path, stem: str, header: str) -> str:
-    """Return the base name for a finding's output files.
+def _choose_file_stem(out: Path, name: str, test_source: str) -> str:
+    """Return the base name for a finding's page and test.
 
-    A suffix is added if the results of another program under test already use the name.
+    A number is added to `name` until it is unused, or its saved test is the same as this one.
     """
-    from simswarm.runner.journal import compute_short_id
-
-    with suppress(OSError), protecting_inputs(), open_file(out / f"test_{stem}.py") as test:
-        if test.read(len(header.encode())) != header.encode():
-            return f"{stem}_{compute_short_id({'program': header})}"
+    stem, number = name, 1
+    while os.path.exists(out / f"test_{stem}.py") or os.path.exists(out / f"{stem}.html"):
+        with suppress(OSError), protecting_inputs():
+            saved = read_file(out / f"test_{stem}.py", LONGEST_LINE)
+            if saved.splitlines() == test_source.encode().splitlines():
+                break
+        number += 1
+        stem = f"{name}_{number}"
     return stem
 
 

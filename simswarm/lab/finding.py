@@ -206,7 +206,7 @@ class Finding:
             f"def test_{self.name}():\n"
             f'    plan = lab.read_plan("""\n{plan}    """)\n'
             f"    outcome = lab.run_plan({', '.join(arguments)})\n"
-            f"    assert not outcome.violated, outcome.message\n"
+            '    assert outcome.verdict == "passed", outcome.message\n'
         )
 
     def save_test(self, path: str | Path, module: str = "") -> Path:

@@ -83,6 +83,7 @@ def _describe_fields(data: bytes, decode: Callable[[bytes], Any]) -> str:
 
 
 def _describe_field(value: object) -> str:
+    text = short_repr(value)
     if isinstance(value, list) and len(value) > 1:
-        return f"[{short_repr(value[0])} and {len(value) - 1} more]"
-    return short_repr(value)
+        return min(text, f"[{short_repr(value[0])} and {len(value) - 1} more]", key=len)
+    return text

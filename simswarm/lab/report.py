@@ -145,8 +145,15 @@ class Report:
 
     __repr__ = __str__  # a notebook's cell shows the report
 
+    def format_for_command_line(self) -> str:
+        """Return the report with hints that name the options of `simswarm lab hunt`."""
+        return "\n".join(self._format_lines(as_options=True))
+
     def lines(self) -> Iterator[str]:
         """Yield the lines of the report."""
+        yield from self._format_lines(as_options=False)
+
+    def _format_lines(self, *, as_options: bool) -> Iterator[str]:
         name = self.subject.name
         runs = f"{self.runs} runs ({self.simulated / 1e9:,.0f} simulated seconds)"
         if not self.findings:
@@ -160,6 +167,7 @@ class Report:
             yield "  " + ", ".join(rest)
             yield from self._describe_assumptions_and_warnings()
             yield from self._describe_coverage()
+            yield self._suggest_more_tests(as_options=as_options)
         elif self.verdicts[VIOLATED] == 1:
             verdict, message, *story = self.findings[0].lines()
             yield from (verdict, message, *self._describe_assumptions_and_warnings(), *story)
@@ -202,7 +210,7 @@ class Report:
             yield f"    {count:,} × {text:.300}"
 
     def _describe_coverage(self) -> Iterator[str]:
-        """Yield lines that summarize what was tested, and suggest how to test more."""
+        """Yield lines that summarize what was tested."""
         count = self.counters
         completed = f"{count['answers']:,} of {count['operations']:,} commands completed"
         yield f"  exercised: {count['faults']:,} faults, {completed}"
@@ -215,11 +223,18 @@ class Report:
             yield f"  not checked: {gaps:,} logs after snapshots of entries that no view had shown"
         if self.subject.promises == "safety":
             yield "  not checked: progress after faults, because only safety is promised"
-        more = f"seeds={10 * max(1, self.runs)}" + (
-            ", members=5" if self.options.members == 3 else ""
-        )
-        more += "" if self.options.profile == "swarm" else ', profile="swarm"'
-        yield f"  this doesn't prove correctness; to test more, try {more}"
+
+    def _suggest_more_tests(self, *, as_options: bool) -> str:
+        """Return a line with settings to try, as command-line options or as Python arguments."""
+        seeds = 10 * max(1, self.runs)
+        hints = [f"--seeds {seeds}" if as_options else f"seeds={seeds}"]
+        if self.options.members == 3:
+            hints.append("--members 5" if as_options else "members=5")
+        if self.options.assumes.crash != "never":  # Stale reads show more often without crashes.
+            hints.append("--crash never" if as_options else 'assumes=lab.Assumes(crash="never")')
+        if self.options.profile != "swarm" and not as_options:  # The command has no other profile.
+            hints.append('profile="swarm"')
+        return f"  this doesn't prove correctness; to test more, try {' or '.join(hints)}"
 
     def _require_first_finding(self, wanted: str) -> Finding:
         if not self.findings:

@@ -182,6 +182,7 @@ def _check_no_lost_writes(history: Sequence[Operation]) -> None:
                 message += (
                     f"{acknowledged.client}, but is missing from a later read: {read.output!r}"
                 )
+                message += "; either it was lost, or the read was stale"
                 raise InvariantViolated(KEPT, message, read)
 
 
@@ -225,6 +226,10 @@ it.
 """
 STABLE_TIMEOUTS = 8
 """The number of election timeouts for which a stable leader must stay in office."""
+_DEFAULT_MESSAGES = {
+    UNKNOWN: "the clients' history was too complex to check",
+    UNCHECKED: "no read followed an acknowledged write, or an ignored invariant ended the run",
+}
 
 
 def run_plan(
@@ -250,6 +255,7 @@ def run_plan(
     Returns:
         The outcome. A violation is reported there, and not raised. If an event without `may_fail`
         had no effect, the verdict is `unchecked` rather than `passed`, and a warning is issued.
+        With any verdict but `passed`, the message gives the reason.
 
     Raises:
         InvalidSpec: An argument is invalid, or the node returns an invalid effect or view.
@@ -265,7 +271,8 @@ def run_plan(
     if missed := _describe_missed_faults(plan, outcome):
         # A test that only asserts `not outcome.violated` would otherwise pass silently.
         warnings.warn(f"lab: {missed}", stacklevel=2)
-    return outcome
+    message = outcome.message or _DEFAULT_MESSAGES.get(outcome.verdict, "")
+    return dataclasses.replace(outcome, message=message)
 
 
 def _run_trial(subject: NodeUnderTest, plan: Plan, *, keep_trace: bool) -> Outcome:

@@ -56,7 +56,7 @@ class Grade:
 
     def as_json(self, page: Path) -> dict[str, Any]:
         """Return the result as a Gradescope test entry, and save any counterexample to `page`."""
-        output, extra = str(self.report)[:MAX_OUTPUT], {}
+        output, extra = self.report.format_for_command_line()[:MAX_OUTPUT], {}
         remove_file(page)
         if self.report.findings:
             extra = {"invariant": self.report.invariant}
