@@ -10,6 +10,7 @@ import re
 from collections.abc import Collection
 
 from simswarm.runner.results.result import Json
+from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.loading.assume import (
     apply_assumed_settings,
     scale_cluster_to_fit_stacks,
@@ -32,6 +33,18 @@ def dump_explicit_settings(scenario: Scenario, keys: Collection[str]) -> Json:
     # Without the key, the loader would enlarge a known cluster that equals the default.
     data.setdefault("cluster", {})
     return data
+
+
+def list_default_node_counts(scenario: Scenario | None) -> list[Assumption]:
+    """Return an assumption for each node count that a known cluster leaves to its default."""
+    if scenario is None or scenario.origin.assumes:
+        return []
+    cluster = scenario.cluster
+    return [
+        Assumption(f"cluster.{role}", str(count), "the default, since your cluster doesn't set it")
+        for role, count in (("managers", cluster.managers), ("workers", cluster.workers))
+        if role not in cluster.model_fields_set
+    ]
 
 
 def adapt_constraint(text: str, *, is_cluster_known: bool) -> str:

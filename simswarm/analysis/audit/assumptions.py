@@ -199,6 +199,7 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"directories that are shared or hold no data: {', '.join(folders)} "
             "(applications.SERVICE.state)",
         )
+    yield from _list_guessed_data_directories(setup)
     if bare := [
         profile.name
         for profile in profiles
@@ -208,6 +209,22 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"without a volume, {_abbreviate(bare)} may start empty",
             f"services without a volume, which may start empty: {', '.join(bare)} "
             "(applications.SERVICE.state)",
+        )
+
+
+def _list_guessed_data_directories(setup: Setup) -> Iterator[RoutineAssumption]:
+    """Yield the assumption that a program with no known data directory writes to its mounts."""
+    guesses = {
+        name: " and ".join(directory.path for directory in profile.storage.data.mounted)
+        for name, profile in setup.profiles.items()
+        if profile.storage.has_data_mount
+        if not any(directory.is_exact for directory in profile.storage.data.directories)
+    }
+    if guesses:
+        listed = ", ".join(f"{name} in {paths}" for name, paths in guesses.items())
+        yield RoutineAssumption(
+            f"the data of {_abbreviate(list(guesses))} is on the mounts",
+            f"data directories guessed from the mounts: {listed} (images.IMAGE.data)",
         )
 
 

@@ -192,6 +192,7 @@ class _AuditState:
             is_interrupted=is_interrupted,
             caveats=(
                 *audit_input.comparison_scope,
+                *(f"assumed {count}" for count in audit_input.default_node_counts),
                 *audit_input.missing.list_caveats(selected.profiles),
                 *(() if self.comparison is None else self.comparison.caveats),
             ),

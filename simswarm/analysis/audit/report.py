@@ -38,7 +38,7 @@ class Cell(NamedTuple):
     is_lower_bound: bool = False
     """True if another experiment of this kind has no result, and may have a worse effect."""
     lacks_quorum: bool = False
-    """True if the downtime is indefinite only because no manager is left to replace the task."""
+    """True if no manager is left to replace the task. With a quorum, it still might not fit."""
 
 
 class RoutineAssumption(NamedTuple):

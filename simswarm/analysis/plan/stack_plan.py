@@ -19,6 +19,7 @@ from simswarm.analysis.surroundings import (
     adapt_constraint,
     complete_cluster,
     dump_explicit_settings,
+    list_default_node_counts,
 )
 from simswarm.analysis.work_limit import check_work_limit
 from simswarm.docker.compose.stack_services import build_service_specs
@@ -408,12 +409,13 @@ def _list_new_external_objects(scenario: Scenario, old: Stack, new: Stack) -> tu
 
 def _list_assumptions(scenario: Scenario, on: Scenario | None) -> tuple[str, ...]:
     """Return the plan's assumptions, except external objects and node labels."""
-    return tuple(
-        str(Assumption(entry.key, entry.value, entry.reason))
+    settings = (
+        Assumption(entry.key, entry.value, entry.reason)
         for entry in scenario.assumed
         if not entry.key.startswith("cluster.existing.")
         and (_is_cluster_known(on) or not _NODE_TRAIT.match(entry.key))
     )
+    return tuple(map(str, (*list_default_node_counts(on), *settings)))
 
 
 def _build_service_plans(

@@ -83,7 +83,7 @@ def _check_read_only(change: Change, old: DataDirectory) -> Iterator[DataRisk]:
         cause = f"the {where} is now mounted read-only"
     elif mounts and all(map(_has_read_only_option, mounts)):
         cause = f"the {where} now has the mount option ro"
-        assumptions = ("the volume is created anew; a node that has it keeps its old options",)
+        assumptions = ("the volume is recreated; a node that has it keeps its old options",)
     else:
         return
     if old.is_exact or old.is_exclusive:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
 from simswarm.analysis.audit.checks.data_access import check_data_access, is_now_read_only
 from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, Loss
+from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
 from simswarm.analysis.audit.checks.persistence import check_persistence
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.checks.upgrades import (
@@ -136,6 +137,7 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
         keys, advice = UPDATE_KEY, advise_on_stuck_update(change.after)
     else:
         keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"
+        advice += warn_of_more_room(change.after)
     weakness = Weakness(
         "update-stuck",
         f"this deploy of {name} never completes",

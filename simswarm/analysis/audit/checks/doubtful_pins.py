@@ -51,6 +51,18 @@ def _is_confined_by_assumed_platforms(setup: Setup, profile: Profile) -> bool:
     return _count_nodes_ignoring(setup, profile, Subject.OS, Subject.ARCHITECTURE) > 1
 
 
+def warn_of_more_room(profile: Profile) -> str:
+    """Return the risk of adding capacity as a suffix for advice, or "" if there is none."""
+    # A pin doesn't keep an unnamed volume.
+    has_local_data = bool(set(profile.storage.local) - set(profile.storage.unnamed))
+    if has_local_data and profile.is_replicated and len(profile.nodes) > 1:
+        return (
+            f"; but first pin {profile.name} to where its data is, because with more room, a task "
+            "can start on another node without that data"
+        )
+    return ""
+
+
 def list_services_pinned_by_role(setup: Setup) -> list[str]:
     """Return the services that stay with their data only because there are so few managers."""
     managers = set(setup.audit_input.scenario.cluster.manager_names)

@@ -8,6 +8,7 @@ from simswarm.analysis.audit.checks.context import (
     list_health_assumptions,
     list_start_assumptions,
 )
+from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
 from simswarm.analysis.audit.experiments.kinds import BROKEN_RELEASE_LIFETIME, Release
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
 from simswarm.analysis.audit.experiments.planning import START_TIMES
@@ -31,13 +32,14 @@ def check_broken_release(context: Context, profile: Profile, effect: Effect) -> 
     if not seconds or (seconds != INDEFINITE and profile.route is None):
         return None
     is_full_outage = effect.is_down or (not effect.is_failing and effect.down >= effect.failing)
-    impact = "takes it down" if is_full_outage else "fails requests"
-    length = (
-        "until an operator intervenes"
-        if seconds == INDEFINITE
-        else f"for {format_seconds(seconds)}"
-    )
-    message = f"a broken release of {profile.name} {impact} {length}"
+    if seconds == INDEFINITE:
+        impact = "takes it down" if is_full_outage else "fails requests"
+        impact += " until an operator intervenes"
+    elif is_full_outage:
+        impact = f"takes it down for {format_seconds(seconds)}"
+    else:
+        impact = _describe_failed_requests(effect)
+    message = f"a broken release of {profile.name} {impact}"
     broken = (
         "the new version never accepts connections, and exits after "
         f"{format_seconds(BROKEN_RELEASE_LIFETIME / SECOND)}"
@@ -67,7 +69,7 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
         return _report_restart_of_all_members(profile, effect)
     if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
         return None
-    message = f"every deploy of {name} fails requests for {format_seconds(seconds)}"
+    message = f"every deploy of {name} {_describe_failed_requests(effect)}"
     start = (
         assumption + _describe_other_start_times(context, name)
         for assumption in list_start_assumptions(profile)
@@ -84,7 +86,14 @@ def advise_on_stuck_update(profile: Profile) -> str:
     if not profile.is_replicated and host_ports(profile.spec):
         # A global task is replaced on its own node, where no capacity frees the port.
         return "use order: stop-first"
-    return "use order: stop-first, or leave capacity for one more task"
+    return "use order: stop-first, or leave capacity for one more task" + warn_of_more_room(profile)
+
+
+def _describe_failed_requests(effect: Effect) -> str:
+    """Describe a finite downtime, which is a period only if no task was listening for that long."""
+    if effect.down >= effect.failing:
+        return f"fails requests for {format_seconds(effect.down)}"
+    return f"fails {format_seconds(effect.failing)} worth of requests"
 
 
 def _report_restart_of_all_members(profile: Profile, effect: Effect) -> Weakness:

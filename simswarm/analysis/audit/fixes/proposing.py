@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from simswarm.analysis.audit.checks.doubtful_pins import list_services_pinned_by_role
+from simswarm.analysis.audit.checks.doubtful_pins import (
+    list_services_pinned_by_role,
+    warn_of_more_room,
+)
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
@@ -34,6 +37,7 @@ from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
+from simswarm.worlds.sim.machine.folders import Folders
 
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
 _ADVICE = {
@@ -91,13 +95,36 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
             return advice + _warn_of_unpinning(setup)
         case "no-room", _:
             options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
-            return ", or ".join(["add an eligible node", *options])
+            advice = ", or ".join(["add an eligible node", *options])
+            return advice + warn_of_more_room(setup.profiles[finding.service or ""])
         case "never-starts", _:
-            spec = setup.profiles[finding.service or ""].spec
-            return advise_on_one_letter_volume(spec) or _ADVICE[finding.check]
+            profile = setup.profiles[finding.service or ""]
+            return (
+                advise_on_one_letter_volume(profile.spec)
+                or _advise_on_folders(setup, finding, profile)
+                or _ADVICE[finding.check]
+            )
         case "update-stuck", _:
             return advise_on_stuck_update(setup.profiles[finding.service or ""])
     return _ADVICE.get(finding.check)
+
+
+def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:
+    """Return advice if a task lacks a bind source that an eligible node's `folders` omit."""
+    if "bind source path does not exist" not in finding.cause:
+        return None
+    folders = setup.audit_input.scenario.cluster.folders
+    mounts = profile.spec.task.container.mounts
+    sources = [mount.source for mount in mounts if mount.kind == "bind"]
+    for node in profile.nodes:
+        missing = [path for path in sources if not Folders.of(node, folders).has(path)]
+        if missing and node in folders:
+            return (
+                "a node with folders has only the paths listed there: add "
+                f"{', '.join(missing)} to cluster.nodes.{node}.folders if the real node has "
+                "that, or else change the mounts"
+            )
+    return None
 
 
 def _warn_of_unpinning(setup: Setup) -> str:

@@ -50,6 +50,8 @@ class AuditInput:
     """The cluster settings that were assumed so that the stack can run."""
     node_states: Sequence[Json] = ()
     """The events at 0 s that leave nodes drained, paused or down."""
+    default_node_counts: Sequence[Assumption] = ()
+    """The node counts that the description of the cluster omits."""
     warnings: Sequence[str] = ()
     earlier_labels: Mapping[str, str] = field(default_factory=dict)
     """The node label to which each service is pinned in the existing override file that this audit

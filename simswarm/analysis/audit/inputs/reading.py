@@ -40,7 +40,7 @@ from simswarm.analysis.audit.inputs.stack_sharing import (
     require_distinct_networks,
     require_distinct_ports,
 )
-from simswarm.analysis.surroundings import dump_explicit_settings
+from simswarm.analysis.surroundings import dump_explicit_settings, list_default_node_counts
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
@@ -208,6 +208,7 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
         missing=collect_missing_input(reading.stacks[: len(scenario.stack)]),
         assumptions=(),
         node_states=node_states,
+        default_node_counts=list_default_node_counts(environment),
         warnings=(
             *scenario.origin.file_warnings,
             *describe_unprefixed_names(environment.applications.keys() - own, reading.stacks),

@@ -180,7 +180,7 @@ class TextReport:
         if stalled := [
             name for name in effects if any(cell.lacks_quorum for cell in effects[name].values())
         ]:
-            text = f"for {', '.join(stalled)} only if the node failure also costs the quorum"
+            text = f"for {', '.join(stalled)} when a node failure also costs the quorum"
             yield from self._wrap("indefinite ", f"{text} [managers]")
         if any("-" in row[1:] for row in rows):
             yield from self._wrap("- ", self._explain_dash())
@@ -375,6 +375,6 @@ def _describe_test_result(fix: Fix) -> str:
     left = (
         "the finding remains"
         if seconds == INDEFINITE
-        else f"the impact lasts {format_seconds(seconds)}"
+        else f"the impact is {format_seconds(seconds)}"
     )
     return f"{result}; without the manual edits below, {left}"

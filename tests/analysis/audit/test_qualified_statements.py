@@ -1,0 +1,106 @@
+"""A report names what it has guessed, and its advice and figures claim only what is known."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.analysis.audit.assumptions import list_routine_assumptions
+from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
+from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.output.text_report import TextReport
+from simswarm.analysis.audit.summary import summarize
+from simswarm.analysis.plan.stack_plan import plan_change
+from simswarm.scenario.loading.load import load_scenario
+from tests.analysis.audit.audited import audited, subject_of
+
+WEB = {"image": "nginx:1.27"}
+FILES = {"image": "shop:1", "volumes": ["data:/files"]}
+LARGE = {"resources": {"reservations": {"memory": "6g"}}}
+ONE_LARGE_NODE = {"node": {"memory": "4g"}, "nodes": {"m1": {"memory": "16g"}}}
+ONE_NODE = {"managers": 1, "workers": 0}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "keys"),
+    [
+        ({"managers": 3}, ["cluster.workers"]),
+        ({"zones": ["a"]}, ["cluster.managers", "cluster.workers"]),
+        ({"managers": 3, "workers": 3}, []),
+        (None, []),
+    ],
+)
+def test_only_the_counts_that_a_described_cluster_omits_are_assumed(tmp_path, cluster, keys):
+    scenario = {"cluster": cluster} if cluster else {}
+    subject = subject_of(tmp_path, {"web": WEB}, **scenario)
+    assert [count.key for count in subject.default_node_counts] == keys
+
+
+@pytest.mark.slow
+def test_a_default_node_count_is_named_by_the_verdict_and_by_a_plan(tmp_path):
+    report = audited(tmp_path, {"web": WEB}, cluster={"workers": 0})
+    assert any("cluster.managers=3" in caveat for caveat in report.caveats)
+    stack, on = tmp_path / "stack.yml", load_scenario(tmp_path / "on.yaml")
+    (setting,) = plan_change(stack, stack, on=on).assumed_settings
+    assert setting.startswith("cluster.managers=3")
+
+
+@pytest.mark.slow
+def test_more_room_is_advised_only_after_a_pin_for_local_data(tmp_path):
+    cluster = {"managers": 3, "workers": 0, **ONE_LARGE_NODE}
+    report = audited(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
+    (entry,) = (entry for entry in report.entries if entry.finding.check == "no-room")
+    assert "first pin app" in entry.advice
+
+
+@pytest.mark.parametrize(
+    ("service", "needs_pin"),
+    [
+        (FILES, True),
+        (WEB, False),
+        (FILES | {"deploy": {"placement": {"constraints": ["node.hostname == a"]}}}, False),
+        (FILES | {"deploy": {"mode": "global"}}, False),
+    ],
+)
+def test_only_a_task_that_can_leave_its_data_needs_a_pin_first(tmp_path, service, needs_pin):
+    profile = build_setup(subject_of(tmp_path, {"app": service})).profiles["app"]
+    assert ("first pin app" in advise_on_stuck_update(profile)) == needs_pin
+
+
+@pytest.mark.slow
+def test_a_lost_quorum_is_not_called_the_only_cause_of_a_downtime(tmp_path):
+    cluster = {"managers": 1, "workers": 1, **ONE_LARGE_NODE}
+    report = audited(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
+    lines = TextReport(report, summarize(report), None).format_short()
+    (line,) = (line for line in lines if line.startswith("indefinite for app"))
+    assert "only" not in line
+
+
+@pytest.mark.slow
+def test_failed_requests_of_a_running_service_are_not_called_a_period(tmp_path):
+    web = WEB | {"ports": ["80:80"], "deploy": {"replicas": 3}}
+    report = audited(tmp_path, {"web": web}, cluster=ONE_NODE)
+    (finding,) = (item for item in report.findings if item.check == "deploy-loses-requests")
+    assert finding.message.endswith(" s worth of requests")
+
+
+@pytest.mark.parametrize(
+    ("service", "is_guessed"),
+    [
+        (FILES, True),
+        ({"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}, False),
+        (WEB, False),
+    ],
+)
+def test_a_guessed_data_directory_is_a_routine_assumption(tmp_path, service, is_guessed):
+    assumptions = list_routine_assumptions(build_setup(subject_of(tmp_path, {"app": service})))
+    texts = [item.text for item in assumptions if "images.IMAGE.data" in item.text]
+    assert ["app in /files" in text for text in texts] == ([True] if is_guessed else [])
+
+
+@pytest.mark.slow
+def test_the_advice_for_a_missing_bind_source_mentions_folders(tmp_path):
+    web = WEB | {"volumes": ["/etc/localtime:/etc/localtime:ro"]}
+    cluster = ONE_NODE | {"nodes": {"m1": {"folders": ["/srv"]}}}
+    report = audited(tmp_path, {"web": web}, cluster=cluster)
+    (entry,) = report.entries
+    assert "/etc/localtime to cluster.nodes.m1.folders" in entry.advice
