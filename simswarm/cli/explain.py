@@ -8,7 +8,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, count_requests, open_bundle, translate_bundle_errors
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.run import parse_duration_option
+from simswarm.cli.run import parse_time_option
 from simswarm.cli.state import print_result, print_text, put
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def explain(
         )
     opened = open_bundle(bundle)
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
-    moment = end if at is None else parse_duration_option(at, "--at")
+    moment = end if at is None else parse_time_option(at, "--at")
     if moment > end:
         raise InvalidUsage(f"--at {at}: the run ends at {end / 1e9:g} s")
     if "live" in opened.result:

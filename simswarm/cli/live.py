@@ -646,7 +646,6 @@ def _report_run(
     trace: Path | None,
 ) -> None:
     from simswarm.cli import show
-    from simswarm.report.story import Story
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
     mark = finished_run.result["trace_digest"].removeprefix("sha256:")[:6]
@@ -659,7 +658,7 @@ def _report_run(
     except OSError as error:  # Still print the verdict if the files can't be saved.
         unsaved = f"{error.filename or path} can't be written: {error.strerror or error}"
         finished_run.result["bundle"] = None
-    show.print_run_story(Story().tell(finished_run.records))
+    show.print_run_story(finished_run.story_lines())
     show.print_checks(finished_run)
     for warning in finished_run.result["warnings"]:
         print_detail(f"  note  {warning}", style="yellow")

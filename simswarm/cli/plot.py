@@ -129,6 +129,7 @@ def _resolve_source(source: Path) -> Path:
 
 def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tuple[str, Drawing]:
     from simswarm.report.sample import build_censoring_notes
+    from simswarm.scenario.text.settings import find_equivalent_path
 
     table = _read_table(folder)
     if not table.measures:
@@ -141,6 +142,8 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         measured = ", ".join(table.measures)
         raise InvalidUsage(f"--metric {name}: expected a metric of this sweep ({measured})")
     varied = f"the grid varies {', '.join(table.grid) or 'nothing'}"
+    if by is not None:
+        by = find_equivalent_path(by, table.grid) or by
     if by is not None and by not in table.grid:
         raise InvalidUsage(f"--by {by}: {varied}")
     if by is None and kind == "band":
@@ -213,7 +216,7 @@ def _plot_topology(source: Path) -> Drawing:
 
 def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import count_requests, open_bundle, translate_bundle_errors
-    from simswarm.cli.run import parse_duration_option
+    from simswarm.cli.run import parse_time_option
     from simswarm.report.gossip_plots import plot_node_views, plot_propagation
     from simswarm.report.plots import PLOTS
 
@@ -223,7 +226,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     with translate_bundle_errors(opened):
         records: Iterable[dict[str, Any]] = opened
         end = float(opened.result["simulated_seconds"])
-        seconds = None if at is None else parse_duration_option(at, "--at") / 1e9
+        seconds = None if at is None else parse_time_option(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
         if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):

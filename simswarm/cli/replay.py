@@ -8,7 +8,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
-from simswarm.cli.run import get_exit_code, parse_duration_option, run_with_progress
+from simswarm.cli.run import get_exit_code, parse_time_option, run_with_progress
 from simswarm.cli.state import print_detail, print_json, print_status, put, state, warn
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def replay(
     if "live" in opened.result:
         warn("warning: a real run can't be repeated; this simulates its scenario")
     if to is not None:
-        stop = parse_duration_option(to, "--to")
+        stop = parse_time_option(to, "--to")
         _print_swarm_state_at(load_locked(opened.lock), stop)
         _note_if_past_end(opened, stop)
         raise typer.Exit(OK)

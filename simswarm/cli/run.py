@@ -134,7 +134,7 @@ def run(
         from simswarm.runner.fork import fork_scenario
 
         scenario = fork_scenario(
-            scenario, parse_duration_option(fork_at, "--fork-at"), with_ or [], seed
+            scenario, parse_time_option(fork_at, "--fork-at"), with_ or [], seed
         )
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
@@ -344,12 +344,16 @@ def run_with_progress(
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
-        if scenario.x_mutant is not None:
-            cause = f"{type(error).__name__}: {error}"
-            message = f"with {scenario.x_mutant} planted, the run aborted with {cause}"
-            raise PlantedBugCrashed(message) from error
-        raise RunCrashed(error, _save_crashed_run(scenario, runner, error)) from error
+        raise _translate_crash(scenario, runner, error) from error
     return finished_run
+
+
+def _translate_crash(scenario: Scenario, runner: ScenarioRunner, error: Exception) -> Exception:
+    """Attribute an exception that ended a run to the planted bug, or else to simswarm."""
+    if scenario.x_mutant is None:
+        return RunCrashed(error, _save_crashed_run(scenario, runner, error))
+    cause = f"{type(error).__name__}: {error}"
+    return PlantedBugCrashed(f"with {scenario.x_mutant} planted, the run aborted with {cause}")
 
 
 def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Exception) -> str | None:
@@ -464,6 +468,13 @@ def parse_set_options(assignments: list[str]) -> dict[str, Any]:
             raise InvalidUsage(f"--set: {error.message} ({error.hint})") from None
         values[path] = value
     return values
+
+
+def parse_time_option(text: str, flag: str) -> int:
+    """Parse the value of a command-line option that selects a time in a run."""
+    if text.strip().startswith("-"):
+        raise InvalidUsage(f"{flag} {text}: times before t = 0 can't be selected")
+    return parse_duration_option(text, flag)
 
 
 def parse_duration_option(text: str, flag: str) -> int:

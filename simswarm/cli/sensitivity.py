@@ -75,7 +75,7 @@ def sensitivity(
     skipped = [{"input": item.path, "reason": item.reason} for item in analysis.skipped]
     result = {"scenario": scenario.name, "seeds": chosen, "inputs": rows, "skipped": skipped}
     print_result(
-        result | {"failures": failures},
+        result | {"notes": _list_baseline_notes(analysis), "failures": failures},
         lambda: _print_effects(scenario.name, len(chosen), analysis, effects),
     )
     show_failures(failures)
@@ -89,10 +89,13 @@ def _log_tested_setting(setting: Input) -> None:
 def _print_effects(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -> None:
     rates = ", ".join(f"'{check}' {share:.0%}" for check, share in analysis.base.pass_rates.items())
     print_text(f"{name}: baseline pass rates: {rates} ({plural(seeds, 'seed')} per value)")
+    for note in _list_baseline_notes(analysis):
+        print_text(f"in the baseline, {note}")
     width = max(len(effect.input.path) for effect in effects)
     for effect in effects:
         now = _format_current_value(effect.input)
-        print_text(f"  {effect.input.path:<{width}}  {now:<18}  {_describe_effect(effect, seeds)}")
+        description = "; ".join([_describe_effect(effect, seeds), *effect.notes])
+        print_text(f"  {effect.input.path:<{width}}  {now:<18}  {description}")
     if any(effect.flips for effect in effects):
         print_text("untested values may fail, even between values at which all seeds pass")
     skipped: dict[str, list[str]] = {}
@@ -100,6 +103,11 @@ def _print_effects(name: str, seeds: int, analysis: Sensitivity, effects: list[E
         skipped.setdefault(skipped_input.reason, []).append(skipped_input.path)
     for reason, paths in skipped.items():
         print_text(f"skipped, because {reason}: {', '.join(paths)}")
+
+
+def _list_baseline_notes(analysis: Sensitivity) -> list[str]:
+    counts = analysis.base.failed_updates
+    return [f"{note} in {plural(count, 'run')}" for note, count in sorted(counts.items())]
 
 
 def _format_current_value(setting: Input) -> str:
@@ -187,4 +195,5 @@ def _encode_effect(effect: Effect) -> dict[str, Any]:
         "count_with": effect.count.value,
         "count_of": effect.count.expectation,
         "flips": [_encode_flip(flip) for flip in effect.flips],
+        "notes": list(effect.notes),
     }

@@ -159,7 +159,7 @@ def _format_totals(run: Run) -> str:
     if unused := len(run.invariants) - len(used):
         invariants += f" ({unused} more had nothing to check)"
     if run.unmet_premises:
-        invariants += "; parts of the scenario didn't take effect"
+        invariants += "; parts of the scenario didn't go as written"
     results = [outcome.verdict for outcome in run.expectations]
     expectations = plural(len(results), "expectation")
     failed, undecided = results.count("fail"), results.count("undecided")

@@ -18,6 +18,7 @@ from simswarm.cli.run import (
     build_rerun_arguments,
     parse_duration_option,
     parse_set_options,
+    parse_time_option,
     run_with_progress,
 )
 from simswarm.cli.state import print_result, print_status, put
@@ -88,7 +89,7 @@ def view(
     from simswarm.report.viewer import build_raft_page, build_swarm_page
     from simswarm.swarm.base.errors import InvalidSpec
 
-    moment = None if at is None else parse_duration_option(at, "--at")
+    moment = None if at is None else parse_time_option(at, "--at")
     window = None if between is None else _parse_window(between)
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):

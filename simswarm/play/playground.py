@@ -31,6 +31,15 @@ DIFFERENT_RUN_WARNING = (
 )
 
 
+class ProgramCall(NamedTuple):
+    """A program that a command line has run, such as `docker` or `ssh`."""
+
+    node: str
+    """The node on which it ran, or to which it connected."""
+    name: str
+    arguments: Sequence[str]
+
+
 class FinishedCommand(NamedTuple):
     """A command line that a prompt has run."""
 
@@ -46,6 +55,8 @@ class FinishedCommand(NamedTuple):
     """The session time at which the command line started."""
     finished: Instant
     """The session time at which the command line ended."""
+    calls: Sequence[ProgramCall]
+    """The last programs that the command line ran, without the shell's own, such as `echo`."""
 
 
 class ReplayProgress(NamedTuple):
@@ -160,12 +171,21 @@ class Playground:
             await self.session.simulate_latency(min(SECOND, end - self.session.now))
 
     def record_command(
-        self, node: str, line: str, status: int, output: str, started: Instant
+        self,
+        node: str,
+        line: str,
+        status: int,
+        output: str,
+        started: Instant,
+        *,
+        calls: Sequence[ProgramCall],
     ) -> None:
         """Append a finished command line to the history."""
         number = self.history[-1].number + 1 if self.history else 1
         finished = self.session.now
-        self.history.append(FinishedCommand(number, node, line, status, output, started, finished))
+        self.history.append(
+            FinishedCommand(number, node, line, status, output, started, finished, calls)
+        )
 
     async def rewind(self, to: Instant) -> None:
         """Continue from an earlier session time, and discard all later events. Files are kept."""

@@ -113,6 +113,8 @@ class Invocation:
     """Write text to stderr."""
     redirect_prompt: Callable[[LineReader], None]
     """Pass the prompt's next lines to a shell in a container, or its next line to a question."""
+    report_target: Callable[[str], None]
+    """Tell the history that the program acts on this node instead of `node`."""
     drives_clock_until: Instant | None
     """The session time up to which `wait` advances a paused clock; None for no limit."""
 

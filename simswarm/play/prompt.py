@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import codecs
+from collections import deque
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.files.problems import ScenarioErrors
-from simswarm.play.playground import Playground
+from simswarm.play.playground import Playground, ProgramCall
 from simswarm.play.program import (
     FAILURE,
     INTERRUPTED,
@@ -38,6 +39,7 @@ MAX_SCRIPT_PROGRAM_CALLS = 2500
 MAX_SCRIPT_OUTPUT = 4_000_000
 """The most characters that one command of a script may print."""
 HISTORY_OUTPUT_LENGTH = 20_000
+HISTORY_PROGRAM_CALLS = 200
 PAUSED_ALLOWANCE: Duration = 120 * SECOND
 """The time by which a waiting command may advance the clock if it is typed during a pause.
 
@@ -55,6 +57,7 @@ class _Execution:
         self.output_tail = ""
         self.output_length = 0
         self.program_calls = 0
+        self.last_calls: deque[ProgramCall] = deque(maxlen=HISTORY_PROGRAM_CALLS)
         self.abort: CommandError | None = None
         """The reason why the command line was stopped early."""
 
@@ -156,7 +159,12 @@ class Prompt:
         finally:
             self._execution = None
         self._playground.record_command(
-            node, recorded, self._status, execution.output_tail, execution.started
+            node,
+            recorded,
+            self._status,
+            execution.output_tail,
+            execution.started,
+            calls=tuple(execution.last_calls),
         )
         return self._status
 
@@ -235,7 +243,8 @@ class Prompt:
         execution, speed = self._execution, self._playground.session.speed
         if execution is None or execution.abort is not None:
             return INTERRUPTED
-        invocation = self._build_invocation(call, execution)
+        targets: list[str] = []
+        invocation = self._build_invocation(call, execution, targets.append)
         self._program_tasks.add(asyncio.current_task())
         try:
             return await program(invocation)
@@ -247,6 +256,8 @@ class Prompt:
             return failure.status
         finally:
             self._program_tasks.discard(asyncio.current_task())
+            node = targets[-1] if targets else invocation.node
+            execution.last_calls.append(ProgramCall(node, name, call.arguments))
             if name == "sim" and self._playground.session.speed != speed:
                 execution.adapt_to_speed(self._playground.session)  # as in `sim speed 0; sleep 5`
 
@@ -261,7 +272,9 @@ class Prompt:
         elif self._playground.session.now - execution.started > MAX_SLEEP:
             self._abort(_build_limit_error(f"took over {format_duration(MAX_SLEEP)}"))
 
-    def _build_invocation(self, call: ShellCall, execution: _Execution) -> Invocation:
+    def _build_invocation(
+        self, call: ShellCall, execution: _Execution, report_target: Callable[[str], None]
+    ) -> Invocation:
         def encode_to(sink: Sink) -> Callable[[str], Awaitable[None]]:
             return lambda text: sink(text.encode(errors="replace"))
 
@@ -281,6 +294,7 @@ class Prompt:
             write=encode_to(call.write),
             write_error=encode_to(call.write_error),
             redirect_prompt=redirect_prompt,
+            report_target=report_target,
             drives_clock_until=execution.drives_clock_until,
         )
 

@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 
 from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.report.outage_times import OutageDater
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -24,6 +25,7 @@ class OutageNarrator:
         """Store the callback `add_line`, which takes a time, a sentence and an event id."""
         self._add_line = add_line
         self._scenario = scenario
+        self._dater = OutageDater(scenario)
         self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
         """Maps each flow to the causes already reported for its current outage, in order."""
         self._failures: defaultdict[str, Counter[str]] = defaultdict(Counter)
@@ -31,13 +33,15 @@ class OutageNarrator:
         self._began: dict[str, Instant] = {}
         """Maps each flow to the start time of its current outage."""
 
-    def count_failure(self, record: TraceRecord) -> None:
-        """Count the cause in a `request.failed` record."""
-        self._failures[record.get("flow")][record.get("cause") or record.get("error")] += 1
-
     def on_record(self, record: TraceRecord) -> None:
+        """Process a record of one of the `OUTAGE_KINDS`."""
+        if record.kind == "request.failed":
+            self._failures[record.get("flow")][record.get("cause") or record.get("error")] += 1
+        if (change := self._dater.on_record(record)) is not None:
+            self._report_change(change.record, change.at)
+
+    def _report_change(self, record: TraceRecord, since: Instant) -> None:
         """Add a story line when an outage starts, gains a new cause, or ends."""
-        since = record.t - round(record.get("age") * SECOND)
         flow = record.get("flow")
         subject, reported = _describe_flow(record), self._reported_causes[flow]
         began = self._began.setdefault(flow, since)

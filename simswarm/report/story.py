@@ -30,6 +30,7 @@ from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.node_objects import NodeObjects
 from simswarm.report.outage_story import OutageNarrator
+from simswarm.report.outage_times import OUTAGE_KINDS
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import (
     SecretNarrator,
@@ -172,7 +173,6 @@ class Story:
             "memory.kill": self._on_oom_kill,
             "gossip.member": self._on_gossip_member_change,
             "gossip.unreadable": self._on_undecryptable_gossip,
-            "traffic.state": self._outages.on_record,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
             "engine.container": self._on_container_action,
@@ -210,8 +210,10 @@ class Story:
             self._indexes[record.get("index", 0)] = None
             if len(self._indexes) > RECENT_INDEXES:
                 del self._indexes[next(iter(self._indexes))]
-        if record.kind == "request.failed":
-            self._outages.count_failure(record)
+        if record.kind == "traffic.state":
+            self._services.report_due_changes(record.t)
+        if record.kind in OUTAGE_KINDS:
+            self._outages.on_record(record)
         self._services.track_containers(record)
         self._is_about_old_node = self._node_objects.on_record(record)
         if handler is not None:

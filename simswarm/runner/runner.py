@@ -40,6 +40,7 @@ from simswarm.runner.bootstrap import (
     build_world,
 )
 from simswarm.runner.client import ClientRequest
+from simswarm.runner.command_assumptions import find_command_assumptions, find_impossible_responses
 from simswarm.runner.doubtful_assumptions import (
     describe_hidden_inference,
     find_doubtful_assumptions,
@@ -643,6 +644,9 @@ class ScenarioRunner:
             *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
             *find_default_network_assumptions(self.scenario, self.simulation.view),
             *find_health_assumptions(self.scenario, self.simulation.view),
+            *find_command_assumptions(
+                self.scenario, self.simulation.view, self.simulation.traffic.flows, self.world.now
+            ),
             *find_leak_assumptions(self.world),
         ]
 
@@ -656,6 +660,10 @@ class ScenarioRunner:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
         left, unmet = find_left_behind_data(world.trace), self.find_unmet_premises()
+        # An audit reads `find_unmet_premises`, and its own traffic may go to any command.
+        unmet += find_impossible_responses(
+            self.scenario, view, self.simulation.traffic.flows, world.now
+        )
         return {
             "simswarm": __version__,
             "model_version": MODEL_VERSION,

@@ -90,8 +90,8 @@ class SingleRequests:
     def _is_answerer_without_server(self, outcome: Outcome) -> bool:
         """Return True if the task that has responded runs a command such as `sleep`.
 
-        For `traffic`, such a task stands for any application. A single request asks what the
-        command itself would do.
+        For `traffic`, such a task stands for any application (see `command_assumptions.py`). A
+        single request asks what the command itself would do.
         """
         node = outcome.route.node
         return any(

@@ -317,7 +317,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     if ineffective := _describe_ineffective_actions():
         hint = "if that is intended, use act(…, may_fail=True)"
         text = "\n".join(ineffective)
-        pytest.fail(f"an action didn't take effect ({hint})\n{text}", pytrace=False)
+        pytest.fail(f"an action failed or had no effect ({hint})\n{text}", pytrace=False)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -82,7 +82,8 @@ def test_shrink_does_not_deny_that_a_remaining_operation_is_needed(output_after_
 
 @pytest.mark.parametrize("command", ["explain last task web.1", "view last"])
 @pytest.mark.parametrize(
-    ("at", "message"), [("6s", "the run ends at 5 s"), ("-1s", "must not be negative")]
+    ("at", "message"),
+    [("6s", "the run ends at 5 s"), ("-1s", "times before t = 0 can't be selected")],
 )
 def test_a_time_outside_the_run_is_refused(output_after_run, capsys, command, at, message):
     output_after_run(CRASH, "--version")

@@ -77,6 +77,25 @@ def test_a_step_is_done_only_when_all_its_requirements_are_met(
     assert count_done_steps(build_lesson(done_when), wrong, right) == [0, 1]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("pattern", "wrong", "right"),
+    [
+        ("docker info", "ssh node2 hostname; docker info", "ssh root@node2 docker info"),
+        ("docker info", "ssh node2 ssh node3 docker info", "ssh -t node2 docker info"),
+        ("docker info", "ssh node2 echo $(docker info -f x)", 'N=node2; ssh "$N" docker info'),
+        ("docker info", "ssh node2 DOCKER_HOST=node1 docker info", "DOCKER_HOST=node2 docker info"),
+        ("docker info", "docker info; ssh node2 true", "ssh node2; docker info"),
+        ("echo hi", "ssh node2 hostname; echo hi", "ssh 10.20.0.12 echo hi"),
+    ],
+)
+def test_a_command_counts_for_the_node_on_which_it_ran(
+    pattern: str, wrong: str, right: str
+) -> None:
+    lesson = build_lesson({"ran": pattern, "node": "node2"})
+    assert count_done_steps(lesson, wrong, right) == [0, 1]
+
+
 def test_a_command_counts_only_for_one_step_and_only_in_its_turn() -> None:
     lesson = build_lesson({"ran": "echo a"}, {"ran": "echo b"}, {"ran": "echo b"})
     assert count_done_steps(lesson, "echo b", "echo a", "echo b", "echo b") == [0, 1, 2, 3]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 import simswarm
 
 BASE = """
@@ -69,3 +71,17 @@ expect:
   - at_end: flows['web via vip'].errors['unknown host'] > 10
   - at_end: flows.users.errors['unknown host'] == 0 && flows.users.failed_requests > 10
 """)
+
+
+@pytest.mark.slow
+def test_an_isolated_leader_is_a_leader_until_it_steps_down():
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "cluster: {managers: 3, workers: 0}\n"
+        "events: [{at: 3s, partition: m1}]\n"
+        "expect:\n"
+        "  - eventually: nodes.m1.leader && (nodes.m2.leader || nodes.m3.leader)\n"
+        "  - at_end: '!nodes.m1.leader'\n"
+        "until: 40s\n"
+    )
+    assert [result.verdict for result in run.expectations] == ["pass", "pass"]

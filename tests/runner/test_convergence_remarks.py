@@ -60,3 +60,29 @@ def test_a_slow_update_names_its_event_its_short_stable_period_and_its_last_wait
     assert "for a surplus task of api to stop" in converged.message
     remarks = {line.text: line.remark for line in Story().tell(run.records)}
     assert remarks["update of api begins"] == "event it at 5.0s"
+
+
+def run_drain_after_update(drain_at, after, service="api"):
+    return simswarm.run(
+        "simswarm: 1\nbegin: converged\ncluster: {managers: 1, workers: 1}\n"
+        "stack: {services: {api: {image: 'api:1'}, web: {image: 'web:1'}}}\n"
+        "images: {'api:2': {pull: 20s}}\n"
+        "events:\n  - {id: deploy, at: 1s, update: {service: api, image: 'api:2'}}\n"
+        f"  - {{id: drain, at: {drain_at}, drain: w1}}\n"
+        f"expect: [{{converged: {{service: {service}, after: {after}, within: 60s}}}}]\n",
+        1,
+    )
+
+
+def test_a_time_that_begins_during_an_earlier_update_says_so():
+    run = run_drain_after_update("10s", "drain")
+    assert "an earlier update of api was still in progress" in run.expectations[0].message
+    assert any("earlier update was still in progress" in note for note in describe_run(run.result))
+
+
+@pytest.mark.parametrize(
+    "case", [("50s", "drain"), ("10s", "deploy"), ("10s", "deploy+5s"), ("10s", "drain", "web")]
+)
+def test_a_finished_unrelated_or_own_update_is_not_called_an_earlier_update(case):
+    run = run_drain_after_update(*case)
+    assert "earlier update" not in str(run.result["expectations"]) + str(describe_run(run.result))

@@ -71,3 +71,18 @@ def test_managers_without_a_leader_cannot_confirm_that_tasks_run(timing, crashed
 def test_an_image_without_tasks_has_a_count_of_zero():
     update = "{at: 5s, update: {service: web, image: 'web:2'}}"
     assert check("at_end: \"services.web.images['web:1'] == 0\"", update).verdict == "pass"
+
+
+@pytest.mark.parametrize(("activation", "verdict"), [("8s", "fail"), ("20s", "pass")])
+def test_a_spread_with_a_deadline_waits_for_tasks_without_a_node(activation, verdict):
+    result = check(
+        "spread: {service: web, by: labels.rack, max_difference: 1, after: up, within: 10s}",
+        "{at: 4s, docker: node update --availability pause w3}",
+        "{at: 4s, docker: node update --availability pause w2}",
+        "{at: 4s, docker: node update --availability pause w1}",
+        "{at: 4s, docker: node update --label-add rack=b m1}",
+        "{id: up, at: 5s, scale: {web: 9}}",
+        f"{{at: {activation}, activate: w1}}",
+        replicas=3,
+    )
+    assert result.verdict == verdict

@@ -74,7 +74,7 @@ def test_sensitivity_and_sweeps_keep_both_of_a_kind():
     assert plan(scenario).measures == BOTH
     found = evaluate_cell(FILE, Cell(()), 1)
     assert found is not None
-    assert [(name, reading.holds) for name, reading in found.items()] == [
+    assert [(name, reading.holds) for name, reading in found.verdicts.items()] == [
         (BOTH[0], True),
         (BOTH[1], False),
     ]

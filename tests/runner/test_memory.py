@@ -291,6 +291,20 @@ def test_a_note_predicts_a_kill_after_the_end_of_the_run(final, flags, words):
     assert ("model.memory_leak" in str(done.result["model"]["assumptions"])) == (words is not None)
 
 
+@pytest.mark.slow
+def test_a_predicted_kill_counts_from_the_convergence_of_the_swarm():
+    text = """
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 0}
+stack: {services: {a: {image: "a:1", deploy: {resources: {limits: {memory: 100m}}}}}}
+images: {"a:1": {listen: 20s, memory: {from: 0, to: 200m, over: 100s}}}
+"""
+    (kill,) = run(text + "until: 40s").trace.records("memory.kill")
+    (note,) = [note for note in run(text + "until: 5s").result["warnings"] if "leak" in note]
+    assert f"at about {kill.t // SECOND}s;" in note
+
+
 @pytest.mark.parametrize(
     ("usage", "used"), [("600", "1m"), ("{from: 600, to: 1g, over: 1m}", "1m"), ("1m", "600")]
 )

@@ -25,7 +25,14 @@ from simswarm.runner.results.assumptions import (
     format_image_key,
 )
 from simswarm.runner.sim_settings import build_simulated_image
-from simswarm.scenario.assumptions import DEFAULT_NETWORK_KEY, HEALTH_CHECK, Assumption
+from simswarm.scenario.assumptions import (
+    COMMANDS,
+    DEFAULT_NETWORK_KEY,
+    HEALTH_CHECK,
+    OPEN_PORT,
+    SHELLS_EXIT,
+    Assumption,
+)
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
@@ -229,8 +236,10 @@ def _convert_assumption_to_input(
     assumption: Assumption, scenario: Scenario, usage: Usage
 ) -> Input | SkippedInput:
     key, value = assumption.key, assumption.value
-    if key in (DEFAULT_NETWORK_KEY, HEALTH_CHECK):
+    if key in (DEFAULT_NETWORK_KEY, HEALTH_CHECK, OPEN_PORT):
         return SkippedInput(key, assumption.reason)
+    if key in (COMMANDS, SHELLS_EXIT):
+        return ChoiceInput(key, value, ("on",))
     if key.startswith("cluster.") and not key.startswith("cluster.node."):
         return SkippedInput(key, "the stack can't run without this setting")
     match assumption.field:

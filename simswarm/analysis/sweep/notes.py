@@ -76,6 +76,12 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
         if expectation.get("undisturbed")
     ]
     notes += [
+        f"the time of '{expectation['name']}' may not be due to its event alone: "
+        "an earlier update was still in progress"
+        for expectation in result["expectations"]
+        if expectation.get("overlaps_update")
+    ]
+    notes += [
         f"'{expectation['name']}' counts as 0 s because no election was needed"
         for expectation in result["expectations"]
         if expectation["kind"] == "leader_elected"
@@ -88,9 +94,8 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
         for remark in (DOWN_AT_END, DOWN_AT_WINDOW_END)
         if remark in expectation["message"]
     ]
+    notes += describe_failed_updates(result)
     for name, service in result["services"].items():
-        if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
-            notes.append(f"the update of {name} {failure}")
         reasons = {
             task["error"]
             for task in service["tasks"]
@@ -100,6 +105,15 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
             f"{name} ended with unschedulable tasks: '{reason}'" for reason in sorted(reasons)
         ]
     return notes
+
+
+def describe_failed_updates(result: Mapping[str, Any]) -> list[str]:
+    """Return a note for each service whose last update was paused or rolled back."""
+    return [
+        f"the update of {name} {failure}"
+        for name, service in result["services"].items()
+        if (failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]))
+    ]
 
 
 def find_begin_failure(result: Mapping[str, Any]) -> str | None:

@@ -14,6 +14,7 @@ The inputs are listed in `inputs.py`, and cells are defined in `job.py`.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass
@@ -32,6 +33,7 @@ from simswarm.analysis.sweep.inputs import (
     list_inputs,
 )
 from simswarm.analysis.sweep.job import Cell, load_cell_scenario
+from simswarm.analysis.sweep.notes import describe_failed_updates
 from simswarm.runner.executor import get_job_result
 from simswarm.runner.results.assumptions import Usage
 from simswarm.runner.results.run import Run
@@ -103,6 +105,8 @@ class Effect:
     flips: tuple[VerdictThreshold | VerdictChange, ...]
     tried: tuple[str, ...]
     """The values that were tested. Durations are sorted and include the current value."""
+    notes: tuple[str, ...]
+    """The updates that were paused or rolled back, with the values at which that happened."""
 
 
 @dataclass(frozen=True)
@@ -115,6 +119,8 @@ class Outcome:
     """The results of each run, by seed."""
     failed: tuple[int, ...]
     """The seeds for which at least one expectation did not pass."""
+    failed_updates: Counter[str]
+    """The number of seeds for each note on a paused or rolled-back update."""
 
     def holds(self, expectation: str) -> bool:
         """Return True if an expectation passed for all seeds."""
@@ -150,7 +156,9 @@ class Sensitivity:
         runs = self._wait_for_results(
             [pool.submit(run_baseline, self._text, seed) for seed in seeds]
         )
-        self.base = _aggregate_runs(seeds, [run.verdicts for run in runs])
+        self.base = _aggregate_runs(
+            seeds, [CellRun(run.verdicts, run.failed_updates) for run in runs]
+        )
         """The results of the unmodified scenario."""
         self.failures = {Cell(()): self.base.failed} if self.base.failed else {}
         """The failing seeds by cell: of the baseline, and of each input's nearest failing value."""
@@ -198,6 +206,7 @@ class Sensitivity:
             for setting, outcome in zip(parameter.alternatives, outcomes, strict=True)
             if outcome
         ]
+        tested = {now: self.base, **dict(known)}
         flips = [
             flip
             for name in self.base.pass_rates
@@ -205,7 +214,7 @@ class Sensitivity:
                 [(setting, outcome) for setting, outcome in reversed(known) if setting < now],
                 [(setting, outcome) for setting, outcome in known if setting > now],
             )
-            if (flip := self._find_verdict_threshold(parameter, name, side)) is not None
+            if (flip := self._find_verdict_threshold(parameter, name, side, tested)) is not None
         ]
         nearest_first = sorted(known, key=lambda pair: abs(pair[0] - now))
         self._record_failures(
@@ -213,7 +222,10 @@ class Sensitivity:
         )
         tried = map(format_time, sorted([now, *(setting for setting, _ in known)]) if known else ())
         by_value = {format_time(setting): outcome for setting, outcome in known}
-        return self._build_input_effect(parameter, by_value, tuple(flips), tuple(tried))
+        notes = _summarize_failed_updates(
+            {format_time(setting, digits=6): tested[setting] for setting in sorted(tested)}
+        )
+        return self._build_input_effect(parameter, by_value, tuple(flips), tuple(tried), notes)
 
     def _vary_choice_input(self, parameter: ChoiceInput) -> Effect:
         outcomes = self._run_scenario_variations(
@@ -233,7 +245,8 @@ class Sensitivity:
         self._record_failures(
             [(parameter.build_cell(value), outcome) for value, outcome in known.items()]
         )
-        return self._build_input_effect(parameter, known, tuple(switches), tuple(known))
+        notes = _summarize_failed_updates({parameter.now: self.base, **known})
+        return self._build_input_effect(parameter, known, tuple(switches), tuple(known), notes)
 
     def _build_input_effect(
         self,
@@ -241,6 +254,7 @@ class Sensitivity:
         outcomes: Mapping[str, Outcome],
         flips: tuple[VerdictThreshold | VerdictChange, ...],
         tried: tuple[str, ...],
+        notes: tuple[str, ...],
     ) -> Effect:
         verdict_change = max(map(self._compute_verdict_change, outcomes.values()), default=0.0)
         moves = [
@@ -252,7 +266,7 @@ class Sensitivity:
         counts = [move for move in moves if not self._axes[move.expectation].is_time]
         times = [move for move in moves if self._axes[move.expectation].is_time]
         seconds, count = next(iter(times), MetricChange()), next(iter(counts), MetricChange())
-        return Effect(parameter, verdict_change, seconds, count, flips, tried)
+        return Effect(parameter, verdict_change, seconds, count, flips, tried, notes)
 
     def _record_failures(self, cell_outcomes: Sequence[tuple[Cell, Outcome]]) -> None:
         """Record the first variation of an input that fails for seeds that pass in the baseline."""
@@ -277,15 +291,19 @@ class Sensitivity:
                 yield change._replace(expectation=name, quantity=axis.title, value=value)
 
     def _find_verdict_threshold(
-        self, parameter: DurationInput, name: str, side: Sequence[tuple[Duration, Outcome]]
+        self,
+        parameter: DurationInput,
+        name: str,
+        side: Sequence[tuple[Duration, Outcome]],
+        outcomes: dict[Duration, Outcome],
     ) -> VerdictThreshold | None:
         """Bisect between a value at which all seeds pass and a value at which some seed doesn't.
 
         `side` contains the tested values on one side of the current value, nearest first. Return
-        None if there is no such pair of values.
+        None if there is no such pair of values. `outcomes` contains all values tested so far, and
+        the bisection adds its own.
         """
         holds = self.base.holds(name)
-        outcomes = {parameter.median: self.base, **dict(side)}
         same, other = parameter.median, None
         for setting, outcome in side:
             if outcome.holds(name) != holds:
@@ -373,10 +391,18 @@ def compute_median_change(pairs: Sequence[ReadingPair]) -> MetricChange | None:
     return MetricChange(amount, is_lower_bound=low != high, agreeing_seeds=agreeing)
 
 
-class BaselineRun(NamedTuple):
-    """The verdicts, feature usage and assumptions of a baseline run."""
+class CellRun(NamedTuple):
+    """The verdicts of one run, and its notes on paused or rolled-back updates."""
 
     verdicts: Verdicts
+    failed_updates: list[str]
+
+
+class BaselineRun(NamedTuple):
+    """The verdicts, failed updates, feature usage and assumptions of a baseline run."""
+
+    verdicts: Verdicts
+    failed_updates: list[str]
     usage: Usage
     assumptions: list[Assumption]
 
@@ -388,13 +414,17 @@ def run_baseline(text: str, seed: int) -> BaselineRun:
     """
     scenario = load_cell_scenario(text, Cell(()))
     runner = ScenarioRunner(scenario, seed=seed, hashes_trace=False)
+    run = runner.run()
     return BaselineRun(
-        _collect_verdicts(scenario, runner.run()), runner.get_usage(), runner.assumptions()
+        _collect_verdicts(scenario, run),
+        describe_failed_updates(run.result),
+        runner.get_usage(),
+        runner.assumptions(),
     )
 
 
-def evaluate_cell(text: str, cell: Cell, seed: int) -> Verdicts | None:
-    """Run the scenario once with the settings of `cell`, and return each expectation's result.
+def evaluate_cell(text: str, cell: Cell, seed: int) -> CellRun | None:
+    """Run the scenario once with the settings of `cell`, and return its results.
 
     Return None if the settings are invalid.
     """
@@ -402,9 +432,8 @@ def evaluate_cell(text: str, cell: Cell, seed: int) -> Verdicts | None:
         scenario = load_cell_scenario(text, cell)
     except ScenarioError:
         return None
-    return _collect_verdicts(
-        scenario, ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
-    )
+    run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
+    return CellRun(_collect_verdicts(scenario, run), describe_failed_updates(run.result))
 
 
 def _collect_verdicts(scenario: Scenario, run: Run) -> Verdicts:
@@ -424,9 +453,9 @@ def _collect_verdicts(scenario: Scenario, run: Run) -> Verdicts:
     return verdicts
 
 
-def _aggregate_runs(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome:
+def _aggregate_runs(seeds: Sequence[int], runs: Sequence[CellRun | None]) -> Outcome:
     """Aggregate the runs of a cell. At least one run must have a result."""
-    known = {seed: run for seed, run in zip(seeds, runs, strict=True) if run is not None}
+    known = {seed: run.verdicts for seed, run in zip(seeds, runs, strict=True) if run is not None}
     pass_rates = {
         name: sum(run[name].holds for run in known.values()) / len(known)
         for name in next(iter(known.values()))
@@ -434,7 +463,27 @@ def _aggregate_runs(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Ou
     failed = tuple(
         seed for seed, run in known.items() if not all(reading.holds for reading in run.values())
     )
-    return Outcome(pass_rates, known, failed)
+    failed_updates = Counter(note for run in runs if run is not None for note in run.failed_updates)
+    return Outcome(pass_rates, known, failed, failed_updates)
+
+
+def _summarize_failed_updates(outcomes: Mapping[str, Outcome]) -> tuple[str, ...]:
+    """Return notes such as `the update of api was rolled back with 24 s, 80 s`.
+
+    `outcomes` includes the baseline. A note that is equally frequent for all values is omitted,
+    because it doesn't depend on this input.
+    """
+    notes = []
+    for note in sorted({note for outcome in outcomes.values() for note in outcome.failed_updates}):
+        if len({outcome.failed_updates[note] for outcome in outcomes.values()}) == 1:
+            continue
+        values = []
+        for value, outcome in outcomes.items():
+            count, seeds = outcome.failed_updates[note], len(outcome.runs)
+            if count:
+                values.append(value if count == seeds else f"{value} ({count} of {seeds} seeds)")
+        notes.append(f"{note} with {', '.join(values)}")
+    return tuple(notes)
 
 
 def format_time(setting: Duration, digits: int = 2) -> str:

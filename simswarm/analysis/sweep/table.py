@@ -36,6 +36,7 @@ from simswarm.runner.journal import Row
 from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import derive_expectation_names
+from simswarm.scenario.text.settings import find_equivalent_path
 from simswarm.swarm.base.words import plural
 
 _MEASURE_ENDINGS = ("", ".censored", ".waited", ".partial")
@@ -295,6 +296,8 @@ class Table:
         """
         measure = self._resolve_measure_name(metric)
         self._require_runs()
+        if by is not None:
+            by = find_equivalent_path(by, self.grid) or by
         if by is not None and by not in self.grid:
             raise ValueError(
                 f"`by` must be a grid path: the grid varies {', '.join(self.grid) or 'nothing'}, "

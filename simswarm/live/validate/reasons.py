@@ -44,7 +44,7 @@ def find_likely_reasons(
     reasons = list(_describe_disturbances(runs))
     if not missed and not deciding:
         return reasons
-    # Delays are offered only for the misses that a replica which is gone for good doesn't explain.
+    # Delays are offered only for the misses that a permanently lost replica doesn't explain.
     observed = [run for run in runs if not run.lost]
     timed = [
         (column, prediction)
@@ -165,7 +165,7 @@ def _explain_invariant_and_timer_differences(deciding: Sequence[Difference]) -> 
 
 
 def _find_lost_replicas(samples: Sequence[Sample], run: RealRun) -> frozenset[str]:
-    """Return the services that lost a replica for good in a real run, but in no simulated run."""
+    """Return the services that permanently lost a replica in a real run, but in no simulated run."""
     return run.sample.abandoned.difference(*(sample.abandoned for sample in samples))
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from posixpath import join
 
 from simswarm.play.lessons.model import DoneWhen, Lesson, Step
 from simswarm.play.playground import FinishedCommand, Playground, load_start_scenario
 from simswarm.play.program import CommandError
+from simswarm.play.programs import ssh
 from simswarm.play.prompt import Prompt
 from simswarm.play.shell import HOME
 from simswarm.runner.state.variables import build_variables
@@ -21,7 +21,6 @@ from simswarm.swarm.base.time import SECOND, Instant
 
 SETUP_LIMIT_SECONDS = 60
 """The real time after which the setup of a lesson fails."""
-_SSH = re.compile(r"ssh (\S+) ")
 
 
 class LessonProgress:
@@ -114,14 +113,25 @@ class LessonProgress:
 def _is_required_command(command: FinishedCommand, pattern: str, required: DoneWhen) -> bool:
     words = command.line.replace("\\\n", " ").split()
     line = " ".join(words)
-    remote = _SSH.match(line)
     return (
         ("--help" not in words or "--help" in pattern)
-        and required.node in (None, remote[1] if remote else command.node)
+        and (required.node is None or required.node in _find_nodes(command, pattern))
         and required.status in ("any", "success" if command.status == 0 else "failure")
         and matches_pattern(line, pattern)
         and (required.output is None or matches_pattern(command.output, required.output))
     )
+
+
+def _find_nodes(command: FinishedCommand, pattern: str) -> set[str]:
+    """Return the nodes on which the part of a command line that matches a pattern has run."""
+    program_nodes, ssh_nodes = set[str](), set[str]()
+    for call in command.calls:
+        is_ssh = call.name == ssh.PLAN_PROGRAM
+        text = " ".join(["ssh" if is_ssh else call.name, *call.arguments])
+        if matches_pattern(" ".join(text.split()), pattern):
+            (ssh_nodes if is_ssh else program_nodes).add(call.node)
+    # The shell's own commands, such as `cat`, appear only in the arguments of `ssh`.
+    return program_nodes or ssh_nodes or {command.node}
 
 
 async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress:

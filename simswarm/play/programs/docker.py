@@ -50,6 +50,7 @@ async def _dispatch(invocation: Invocation) -> int:
         return 0
     if host := selection.host or invocation.environment.get("DOCKER_HOST"):
         invocation = replace(invocation, node=resolve_docker_host(invocation, host))
+        invocation.report_target(invocation.node)
     local = LOCAL_COMMANDS.get(tuple(selection.name.split()))
     if local is None:
         return await run_swarm_command(invocation, selection.words)

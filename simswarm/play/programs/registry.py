@@ -72,7 +72,7 @@ PROGRAMS: Mapping[str, Program] = {
     "watch": _leave_out("watch in a child shell", "'source' to run the script"),
     "wget": _leave_out("wget", "curl"),
     "__pause_watch": watch.pause_watch,
-    "__plan_ssh": ssh.plan_ssh,
+    ssh.PLAN_PROGRAM: ssh.plan_ssh,
     "__plan_watch": watch.plan_watch,
 }
 """The programs by name. Names that start with `__` serve `SHELL_DEFINITIONS`."""

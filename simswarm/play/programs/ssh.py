@@ -15,6 +15,7 @@ from simswarm.play.program import CommandError, Invocation
 from simswarm.play.shell import Shell
 
 NODE_VARIABLE = "SIMSWARM_NODE"
+PLAN_PROGRAM = "__plan_ssh"
 SSH_FAILURE = 255
 _OPTIONS_WITH_VALUE = ("-i", "-l", "-o", "-p", "-F")
 
@@ -71,7 +72,9 @@ async def plan_ssh(invocation: Invocation) -> int:
     words = _skip_options(invocation.arguments)
     if not words:
         raise CommandError("usage: ssh NODE [COMMAND…]", SSH_FAILURE)
-    node = shlex.quote(_find_node(invocation, words[0].rpartition("@")[2]))
+    target = _find_node(invocation, words[0].rpartition("@")[2])
+    invocation.report_target(target)
+    node = shlex.quote(target)
     # Like the real ssh, join the words, and run stdin as a script if there are none.
     command = " ".join(_skip_options(words[1:]))
     command = command or (await invocation.read_input()).decode(errors="replace")

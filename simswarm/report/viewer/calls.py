@@ -14,6 +14,7 @@ from itertools import pairwise
 from statistics import mean
 from typing import Literal, NamedTuple, TypeAlias
 
+from simswarm.report.outage_times import OutageDater
 from simswarm.report.viewer.tracks import Track, to_milliseconds
 from simswarm.scenario.inference import find_flow_targets, find_shortest_path, infer_applications
 from simswarm.scenario.model import Scenario
@@ -21,9 +22,6 @@ from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
-
-TRAFFIC_KINDS = ("traffic.state", "request.failed")
-"""The kinds of trace records that describe failing requests."""
 
 
 class Box(NamedTuple):
@@ -64,7 +62,7 @@ def build_call_graph(
     A place is a column and a row; rows are centred on 0. Edges refer to boxes by index, and list
     the places that they pass through. `breaks` has a track for each broken edge of each outage.
     """
-    tracks = _find_failing_edges(records)
+    tracks = _find_failing_edges(scenario, records)
     known: dict[tuple[Box, Box], Edge] = {}
     failures = [failure for track in tracks for _, failure in track if failure]
     observed = [Edge(failure.caller, failure.callee) for failure in failures]
@@ -134,7 +132,9 @@ def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
             )
 
 
-def _find_failing_edges(records: Iterable[TraceRecord]) -> list[Track[FailingEdge]]:
+def _find_failing_edges(
+    scenario: Scenario, records: Iterable[TraceRecord]
+) -> list[Track[FailingEdge]]:
     """Return the failure history of each edge at which requests failed in an outage."""
     tracks: list[Track[FailingEdge]] = []
     broken: defaultdict[str, dict[tuple[Box, Box], Track[FailingEdge]]] = defaultdict(dict)
@@ -152,21 +152,18 @@ def _find_failing_edges(records: Iterable[TraceRecord]) -> list[Track[FailingEdg
             if until is not None:  # show even a single failure for at least 1 ms
                 track.append((max(until, track[0][0] + 1), None))
 
+    dater = OutageDater(scenario)
     for record in records:
-        if record.kind not in TRAFFIC_KINDS:
-            continue
-        service = record.get("service")
-        flow = record.get("flow") or service
-        caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
-        callee = Box(record.get("callee") or service)
         if record.kind == "request.failed":
             sent = to_milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
-            key = flow, caller, callee
+            key = _get_flow_and_edge(record)
             last_failed[key] = max(sent, last_failed.get(key, sent))
+        if (change := dater.on_record(record)) is None:
             continue
-        since = to_milliseconds(record.t - round((record.get("age") or 0) * SECOND))
-        if record.get("state") == "failing":
-            cause = record.get("cause") or record.get("message")
+        state, since = change.record, to_milliseconds(change.at)
+        flow, caller, callee = _get_flow_and_edge(state)
+        if state.get("state") == "failing":
+            cause = state.get("cause") or state.get("message")
             tracks.append([(since, FailingEdge(caller, callee, flow, cause))])
             broken[flow][caller, callee] = tracks[-1]
         else:
@@ -174,6 +171,14 @@ def _find_failing_edges(records: Iterable[TraceRecord]) -> list[Track[FailingEdg
     for flow in list(broken):
         end_outage(flow, None)
     return tracks
+
+
+def _get_flow_and_edge(record: TraceRecord) -> tuple[str, Box, Box]:
+    """Return the flow, the caller and the callee that a record about failing requests names."""
+    service = record.get("service")
+    flow = record.get("flow") or service
+    caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
+    return flow, caller, Box(record.get("callee") or service)
 
 
 def _assign_columns(edges: Sequence[Edge]) -> dict[Box, int]:

@@ -9,9 +9,10 @@ from dataclasses import replace
 from itertools import accumulate
 from typing import Any
 
+from simswarm.report.outage_times import OUTAGE_KINDS
 from simswarm.report.story import Line, Story
 from simswarm.report.task_path import TaskPaths
-from simswarm.report.viewer.calls import TRAFFIC_KINDS, build_call_graph
+from simswarm.report.viewer.calls import build_call_graph
 from simswarm.report.viewer.faults import FaultSpans
 from simswarm.report.viewer.path_data import pack_task_paths
 from simswarm.report.viewer.tracks import Status, Track, Tracks, natural_sort_key, to_milliseconds
@@ -47,7 +48,7 @@ class RunDataBuilder:
             self._faults.on_record(record)
             self._paths.on_record(record)
             self._story.on_record(record)
-            if record.kind in TRAFFIC_KINDS:
+            if record.kind in OUTAGE_KINDS:
                 self._traffic_records.append(record)
 
     def close(self, lines: Iterable[Line] = ()) -> None:

@@ -72,6 +72,8 @@ class ExpectationResult(Value, frozen=True):
     """True if a stable period ended too soon to count, so `measured` refers to a later one."""
     undisturbed: bool = False
     """True if the services stayed converged after the event, so `measured` is not a recovery."""
+    overlaps_update: bool = False
+    """True if the measurement began during an update that had started before the event."""
 
 
 class ExpectationChecker:

@@ -163,6 +163,10 @@ class StabilityTracker:
                 )
         return remarks
 
+    def list_updating_services(self) -> list[str]:
+        """Return the names of the tracked services with an update or a rollback in progress."""
+        return [service.name for service in self._get_selected_services() or () if service.updating]
+
     def _describe_service(self, service: ServiceFacts) -> str:
         if service.updating:
             return f"{service.name} is being updated"
@@ -209,11 +213,14 @@ class ConvergedChecker(EventuallyChecker):
         self._undisturbed_until: Instant | None = None
         """The time of the verdict, if the services had stayed converged since the event."""
         self._remarks: list[str] = []
+        self._earlier_updates: list[str] = []
+        """The services whose update began before the event, and was in progress at the start."""
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
         if self.verdict == "pass":
             return
+        self._track_earlier_updates(now)
         self._span.boots_until = self.start or 0
         since = self._span.since
         self._span.observe(now)
@@ -226,6 +233,16 @@ class ConvergedChecker(EventuallyChecker):
             super().observe(now)
         if self.measured == 0 and self._has_stayed_converged(now):
             self._undisturbed_until = now
+
+    def _track_earlier_updates(self, now: Instant) -> None:
+        after, start = self.check.after, self.start
+        if not isinstance(after, AfterEvent) or (start is not None and now > start):
+            return
+        updating = self._span.list_updating_services()
+        if start is None or now < start - after.delay:
+            self._earlier_updates = updating
+        else:  # An update that begins from now on may be the event's own.
+            self._earlier_updates = [name for name in self._earlier_updates if name in updating]
 
     def _has_stayed_converged(self, now: Instant) -> bool:
         """Return True if the stable period spans the event, and no node with tasks was lost."""
@@ -267,6 +284,12 @@ class ConvergedChecker(EventuallyChecker):
         if self._last_wait and self.measured and self.start is not None:
             converged_at = self.start + round(float(self.measured) * SECOND)
             parts.append(f"waited until {seconds(converged_at)} for {self._last_wait}")
+        if self._earlier_updates and self.start is not None and self.start <= self.view.now:
+            outcome = replace(outcome, overlaps_update=True)
+            parts.append(
+                f"an earlier update of {' and '.join(self._earlier_updates)} was still in progress "
+                f"at {seconds(self.start)}, so the time may include the rest of that update"
+            )
         if self._undisturbed_until is not None:
             outcome = replace(outcome, undisturbed=True)
             parts.append(

@@ -72,18 +72,15 @@ def _count_running_by_node(
 
 
 def _count_starting_by_node(service_name: str, view: ClusterView) -> Counter[str]:
-    """Return the number of a service's tasks that each node is about to run, keyed by node id.
-
-    Tasks that the scheduler hasn't looked at yet have an empty key.
-    """
+    """Return the number of a service's tasks that each node is about to run, keyed by node id."""
     service = view.committed.services_by_name.get(service_name)
     tasks = () if service is None else service.tasks.values()
     return Counter(
         task.node_id
         for task in tasks
-        if task.desired_state <= TaskState.RUNNING
+        if task.node_id
+        and task.desired_state <= TaskState.RUNNING
         and task.status.state < TaskState.RUNNING
-        and (task.node_id or not task.status.error)  # An error means that no node is suitable.
     )
 
 
@@ -197,14 +194,30 @@ class ReachesBoundsChecker(StateChecker):
     """Checks that a count is within its bounds by a deadline."""
 
     _frozen_count = ""
+    _has_left_bounds = False
+    _has_passed_at_deadline = False
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the measured count is within its bounds."""
         value = measure_count(self.check, self.view, self.resolver)
-        if value is None or not get_bounds(self.check).holds(value) or self._explain_transition():
+        if value is None or self._has_passed_at_deadline:
+            return None
+        if not get_bounds(self.check).holds(value):
+            self._has_left_bounds = True
+            return None
+        if self._explain_transition() or self._may_distribution_change():
             return None
         self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
         return now, f"{value} after "
+
+    def _may_distribution_change(self) -> bool:
+        """Return True if the tasks are placed as required only because Swarm has yet to act."""
+        if not isinstance(self.check, model.Spread | model.Placement):
+            return False
+        service = self.view.committed.services_by_name.get(self.check.service)
+        if service is None:
+            return False
+        return service.pending > 0 or not (service.settled or self._has_left_bounds)
 
     def _explain_transition(self) -> str:
         """Return the reason why the current distribution of tasks doesn't count, if there is one.
@@ -217,8 +230,6 @@ class ReachesBoundsChecker(StateChecker):
         if _has_no_task_to_check(check, view):
             return f"no task of {check.service} was running"
         starting = _count_starting_by_node(check.service, view)
-        if "" in starting:
-            return f"tasks of {check.service} were still waiting for the scheduler"
         tasks = starting + Counter(_count_running_by_node(check, view))
         value = _measure_distribution(check, tasks, view, self.resolver)
         if value is None or get_bounds(check).holds(value):
@@ -233,11 +244,23 @@ class ReachesBoundsChecker(StateChecker):
         return self._explain_transition() or f"still not {bounds}"
 
     def on_deadline_missed(self, now: Instant) -> None:
-        """Fail, unless no node has the label by which a `spread` groups the nodes."""
-        if measure_count(self.check, self.view, self.resolver) is None:
+        """Judge the count as it is now, even if the service hasn't settled."""
+        value = measure_count(self.check, self.view, self.resolver)
+        is_in_bounds = value is not None and get_bounds(self.check).holds(value)
+        if value is None:
             self.decide("undecided", now, f"no active node has a value for '{self.check.by}'")
+        elif is_in_bounds and self._may_distribution_change() and not self._explain_transition():
+            self._has_passed_at_deadline = True
+            self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
+            self.decide(
+                "pass", now, f"{value} at the deadline; {self.check.service} hadn't settled"
+            )
         else:
             super().on_deadline_missed(now)
+
+    def has_lower_bound(self) -> bool:
+        """Return False after a pass at the deadline, which leaves no time to be measured."""
+        return not self._has_passed_at_deadline
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the count was within its bounds only in an outdated view."""

@@ -13,7 +13,14 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.assumptions import ARP_CACHE, DEFAULT_NETWORK_KEY, HEALTH_CHECK, Assumption
+from simswarm.scenario.assumptions import (
+    ARP_CACHE,
+    COMMANDS,
+    DEFAULT_NETWORK_KEY,
+    HEALTH_CHECK,
+    SHELLS_EXIT,
+    Assumption,
+)
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
@@ -279,7 +286,7 @@ def select_relevant_assumptions(
         if field in IMAGE_ASSUMPTIONS
     }
     if not is_about_tasks:
-        idle |= {DEFAULT_NETWORK_KEY, HEALTH_CHECK}
+        idle |= {COMMANDS, DEFAULT_NETWORK_KEY, HEALTH_CHECK, SHELLS_EXIT}
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [

@@ -29,7 +29,7 @@ def format_leak_notes(world: World) -> list[str]:
     """Return a note for each node on which a leak causes an OOM kill after the end of the run."""
     notes = []
     for node, kill in _predict_kills(world):
-        config, seconds = kill.victim.config, kill.at // SECOND
+        config, seconds = kill.victim.config, (kill.at - world.origin) // SECOND
         name = f"{config.service}.{config.slot or node}"
         cause = "at its memory limit" if kill.cause == "limit" else "when the node's memory is full"
         until = format_duration((seconds // 60 + 2) * 60 * SECOND)

@@ -74,6 +74,8 @@ def serialize_expectation(outcome: ExpectationResult) -> Json:
         del entry["interrupted"]
     if not outcome.undisturbed:
         del entry["undisturbed"]
+    if not outcome.overlaps_update:
+        del entry["overlaps_update"]
     return entry
 
 

@@ -187,6 +187,11 @@ class GroundTruth:
                 leader, highest = name, term
         return leader
 
+    def claims_leadership(self, manager: str) -> bool:
+        """Return True if a running manager acts as the leader, even if it has been replaced."""
+        role, _ = self.roles.get(manager, ("", 0))
+        return role == "leader" and manager not in self.down
+
     @property
     def leader_change_count(self) -> int:
         """The number of elections won since the swarm formed (t = 0)."""

@@ -235,7 +235,7 @@ _NODE: dict[str, Compute] = {
     "availability": lambda view, node: node.node.spec.availability.name.lower(),
     "tasks": lambda view, node: node.occupied,
     "up": lambda view, node: view.truth.is_up(node.node.name),
-    "leader": lambda view, node: view.truth.leader == node.node.name,
+    "leader": lambda view, node: view.truth.claims_leadership(node.node.name),
     "gossip_members": lambda view, node: view.truth.gossip_group_size(node.node.name),
     "gossip_mismatch": lambda view, node: describe_first_difference(view, node.node.name),
     "gossip_false_tombstones": lambda view, node: count_false_tombstones(view, node.node.name),

@@ -8,6 +8,7 @@ from simswarm.check.monitor import Monitor
 from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import DEFAULT_CLIENT
+from simswarm.runner.state.commands import CommandUse
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.events import ActionResults, EventTimes
@@ -46,6 +47,7 @@ class ClusterView:
         self.data = DataUse(world, self.committed, self.truth)
         """The directories in which the running containers store data."""
         self.health_checks = HealthCheckUse(self.committed)
+        self.commands = CommandUse(world)
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""

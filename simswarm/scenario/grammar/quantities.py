@@ -83,6 +83,9 @@ def parse_percentage(value: object) -> Millionths:
         hint = ""
         if isinstance(value, int | float) and not isinstance(value, bool):
             hint = f"did you mean '{get_source_text(value)}%'?"
+            if 0 < value < 1:
+                as_fraction = format_percentage(round(value * WHOLE))
+                hint = f"did you mean '{as_fraction}' or '{get_source_text(value)}%'?"
         raise invalid("E111", "a percentage needs a % sign, such as 5% or 0.1%", hint)
     millionths = parse_scaled_decimal(parsed[1], WHOLE // 100)
     if millionths > WHOLE:

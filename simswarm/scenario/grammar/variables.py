@@ -79,7 +79,7 @@ NODE: dict[str, Variable] = {
     "availability": Variable("active", "active, pause or drain"),
     "tasks": Variable(2, "unfinished tasks that are assigned to the node"),
     "up": Variable(True, "the node's dockerd is running"),
-    "leader": Variable(False, "the node is the Raft leader"),
+    "leader": Variable(False, "the node considers itself the Raft leader"),
     "gossip_members": Variable(6, "size of the node's gossip group, including the node itself"),
     "gossip_mismatch": Variable("", "the node's gossip tables differ from the running containers"),
     "gossip_false_tombstones": Variable(

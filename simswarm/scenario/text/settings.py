@@ -82,6 +82,17 @@ def split_path(path: str) -> list[str]:
     return segments
 
 
+def find_equivalent_path(path: str, candidates: Sequence[str]) -> str | None:
+    """Return the candidate that differs from `path` at most in brackets and quotes, or None."""
+    if path in candidates:
+        return path
+    try:
+        dotted = {".".join(split_path(candidate)): candidate for candidate in candidates}
+        return dotted.get(".".join(split_path(path)))
+    except SettingPathError:
+        return None
+
+
 def set_value_at_path(data: Any, path: str, value: Any) -> tuple[Any, Path]:
     """Return a copy of `data` with the value at `path` replaced.
 

@@ -61,7 +61,7 @@ def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
     run = ScenarioRunner(load_scenario(text)).run()
     assert run.expectations[0].message.endswith("still down at the end")
     assert measure(run.result, "availability") == (None, 30)
-    assert evaluate_cell(text, Cell(()), 1) == {"web available": (False, 30, True)}
+    assert evaluate_cell(text, Cell(()), 1).verdicts == {"web available": (False, 30, True)}
     (prediction,) = evaluate_predictions(
         load_scenario(text), simulate_in_process(text, [1]), [], {}
     )
@@ -106,8 +106,10 @@ def test_a_time_after_an_event_that_did_not_happen_has_no_bound(event):
 
 def test_sensitivity_measures_a_late_time_and_keeps_the_verdict():
     text = SLOW_PULL.replace("within: 10s", "")
-    assert evaluate_cell(text, Cell(()), 1) == {"converged": (False, LATE, False)}
-    assert evaluate_cell(text, Cell((("until", "30s"),)), 1) == {"converged": (False, 25, True)}
+    assert evaluate_cell(text, Cell(()), 1).verdicts == {"converged": (False, LATE, False)}
+    assert evaluate_cell(text, Cell((("until", "30s"),)), 1).verdicts == {
+        "converged": (False, 25, True)
+    }
 
 
 @pytest.mark.parametrize(("until", "shown"), [("", "fail 91."), ("until: 30s", "fail > 25 s")])

@@ -136,3 +136,14 @@ def test_an_outage_that_is_cut_short_gets_a_note(traffic, until, during, endings
     )
     assert row["verdict"] == "pass"
     assert [note.partition("the service was ")[2] for note in row.get("notes", [])] == endings
+
+
+@pytest.mark.slow
+def test_a_plot_accepts_another_spelling_of_a_grid_path(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "web.yaml").write_text(WEB.replace("web:1", "web:1.0"))
+    grid = 'images["web:1.0"].start=1s,2s'
+    assert run(["sweep", "web.yaml", "--seeds", "1", "-j", "1", "--grid", grid]) == 0
+    assert run(["plot", "last", "--by", "images.web:1.0.start"]) == 0
+    assert run(["plot", "last", "--by", "images.web:1.0.pull"]) == 2
+    assert run(["plot", "last", "--by", "images["]) == 2

@@ -128,7 +128,7 @@ def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -
     assert run.verdicts["done"][0]
     assert not evaluate_cell(
         format_locked_scenario(scenario), job.build_cell(job.alternatives[-1]), 1
-    )["done"][0]
+    ).verdicts["done"][0]
     reasons = {one.reason for path, one in found.items() if ".labels" in path}
     assert reasons == {"the stack can't run without this setting"}
 
@@ -161,7 +161,7 @@ def test_all_seeds_pass_at_the_reported_value_and_some_fail_at_the_next() -> Non
 
     def count_passed(value: int) -> int:
         cell = effect.input.build_cell(value)
-        return sum(evaluate_cell(text, cell, seed)["up in time"].holds for seed in seeds)
+        return sum(evaluate_cell(text, cell, seed).verdicts["up in time"].holds for seed in seeds)
 
     assert count_passed(flip.passes_at) == 3
     assert count_passed(flip.fails_at) == round(3 * flip.pass_rate) < 3
@@ -192,3 +192,35 @@ def test_scenario_without_expectations_is_refused() -> None:
 
 def test_times_have_two_significant_digits() -> None:
     assert [format_time(t) for t in (6_812_345_678, 250_000, 0)] == ["6.8 s", "250 us", "0 s"]
+
+
+ROLLBACK = """
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 0}
+stack:
+  services:
+    api:
+      image: api:1
+      healthcheck: {test: [CMD, curl, localhost], interval: 5s, retries: 3}
+      deploy: {update_config: {failure_action: rollback}}
+images: {"api:2": {pull: 1s, listen: 8s}}
+events: [{id: deploy, at: 1s, update: {service: api, image: "api:2"}}]
+expect: [{converged: {after: deploy, within: 90s}}]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("listen", "values"), [("8s", "24 s, 80 s"), ("30s", "30 s, 90 s, 300 s")])
+def test_values_at_which_an_update_is_rolled_back_are_named(
+    listen, values, tmp_path, monkeypatch, capsys
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "update.yaml").write_text(ROLLBACK.replace("8s", listen))
+    assert run(["sensitivity", "update.yaml", "--seeds", "1"]) == 0
+    out = capsys.readouterr().out
+    assert re.search(rf'api:2"\].listen .*; the update of api was rolled back with {values}\n', out)
+    assert not re.search(r"latency .*rolled back", out)
+    assert ("in the baseline, the update of api was rolled back" in out) == (listen == "30s")

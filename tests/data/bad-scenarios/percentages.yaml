@@ -1,7 +1,7 @@
-# expect: E111 8:27 did you mean '0.05%'?
+# expect: E111 8:27 did you mean '5%' or '0.05%'?
 # expect: E111 8:44 did you mean '3%'?
 # expect: E111 8:56
-# expect: E111 10:39 did you mean '0.6%'?
+# expect: E111 10:39 did you mean '60%' or '0.6%'?
 simswarm: 1
 stack: ./stacks/plain.yml
 events:

@@ -69,7 +69,9 @@ def test_calls_lead_to_the_right_and_cross_no_box():
 def test_an_edge_is_broken_as_long_as_requests_fail_there():
     records = [
         state(12, "failing", 2, caller="api", callee="db", cause="db is down"),
+        failure(12, caller="api", callee="db"),
         state(20, "failing", 0, caller=None, callee="proxy", cause="w1 is down"),
+        failure(20, caller=None, callee="proxy"),
         failure(25, caller=None, callee="proxy"),
         failure(29, caller="api", callee="db"),
         state(31, "ok", 1),
@@ -77,6 +79,6 @@ def test_an_edge_is_broken_as_long_as_requests_fail_there():
     graph = build_call_graph(load_scenario(SHOP), records)
     number = list(edges(graph)).index
     assert graph["breaks"] == [
-        [[10_000, [number("api > db"), "customers", "db is down"]], [30_000, None]],
+        [[10_000, [number("api > db"), "customers", "db is down"]], [29_000, None]],
         [[20_000, [number("customers > proxy"), "customers", "w1 is down"]], [24_000, None]],
     ]
