@@ -165,7 +165,7 @@ def _explain_invariant_and_timer_differences(deciding: Sequence[Difference]) -> 
 
 
 def _find_lost_replicas(samples: Sequence[Sample], run: RealRun) -> frozenset[str]:
-    """Return the services that permanently lost a replica in a real run, but in no simulated run."""
+    """Return the services that permanently lost a replica in a real run, but not when simulated."""
     return run.sample.abandoned.difference(*(sample.abandoned for sample in samples))
 
 
