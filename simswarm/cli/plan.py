@@ -142,6 +142,8 @@ def _print_plan(stack_plan: StackPlan) -> None:
             print_text(f"  {'':<{width}}  {_format_restart_order(service)}")
     for warning in stack_plan.data_left_behind:
         print_text(f"data left behind: {warning}")
+    for caveat in stack_plan.caveats:
+        print_text(f"caution: {caveat}")
     if any(service.replaced and service.restarts for service in stack_plan.services):
         print_text(_AVAILABILITY_NOTE)
     if stack_plan.assumed:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.scenario.service_data import DataDirectory, ServiceData
+from simswarm.scenario.service_data import DataDirectory, ServiceData, is_fixed_hostname
 
 
 def find_abandoned_directories(before: ServiceData, after: ServiceData) -> list[DataDirectory]:
@@ -17,7 +17,10 @@ def find_abandoned_directories(before: ServiceData, after: ServiceData) -> list[
 
 
 def find_continuations(old: DataDirectory, after: ServiceData) -> list[DataDirectory]:
-    """Return the directories in which a new version finds the files of an old directory."""
+    """Return the directories in which a new version finds the files of an old directory.
+
+    A first fixed host name is taken to be the current one; see `find_first_hostname`.
+    """
     candidates = after.persistent
     if old.is_exact and any(directory.is_exact for directory in after.directories):
         # The files may still be mounted, but the program looks for them elsewhere.
@@ -25,5 +28,29 @@ def find_continuations(old: DataDirectory, after: ServiceData) -> list[DataDirec
     return [
         new
         for new in candidates
-        if new.location.scope == old.location.scope and old.has_same_files(new)
+        if new.location.scope == old.location.scope
+        if old.has_same_files(new) or _gets_first_hostname(old, new)
     ]
+
+
+def find_first_hostname(before: ServiceData, after: ServiceData) -> str | None:
+    """Return the fixed host name that only the new version has, if it names the data directory.
+
+    The server keeps its data only if that is the name of the running container, which no stack
+    file shows.
+    """
+    for old in before.persistent:
+        for new in find_continuations(old, after):
+            if _gets_first_hostname(old, new):
+                return new.hostname
+    return None
+
+
+def _gets_first_hostname(old: DataDirectory, new: DataDirectory) -> bool:
+    """Return True if two directories differ only in that the new one has a fixed host name."""
+    if old.hostname is None or new.hostname is None:
+        return False
+    if is_fixed_hostname(old.hostname) or not is_fixed_hostname(new.hostname):
+        return False
+    old_parent = old.location.address.removesuffix(f"/{old.hostname}")
+    return new.location.address == f"{old_parent}/{new.hostname}"

@@ -35,6 +35,8 @@ _COMMAND_PREFIX = re.compile(
 """The words of a command that only start the program that follows them."""
 _CLIENT = re.compile(r"dump|backup|restore|migrat|cron|client|\b(cli|sleep|tail|tar|rsync|cp)\b")
 """Words that mark a command as a client, for an image whose server program is unknown."""
+_TASK_IDENTITY = re.compile(r"\.Task\.(ID|Name)\b")
+"""The template fields that differ between the successive tasks of a slot."""
 
 
 class DataDirectory(Value, frozen=True):
@@ -48,6 +50,8 @@ class DataDirectory(Value, frozen=True):
     is_exclusive: bool = False
     """True if a second server in this directory can damage the data."""
     content: Content = "data"
+    hostname: str | None = None
+    """The service's `hostname`, which may be empty, if the directory is named after the host."""
 
     def has_same_files(self, other: DataDirectory) -> bool:
         """Return True if two directories within one scope refer to the same data."""
@@ -137,6 +141,11 @@ def find_service_data(
 def find_mount_point(image: KnownImage, directory: str) -> str:
     """Return the container path at which a volume must be mounted to keep a data directory."""
     return next((path for path in image.volumes if is_inside(directory, path)), directory)
+
+
+def is_fixed_hostname(name: str) -> bool:
+    """Return True if a `hostname` setting gives the successive tasks of a slot the same name."""
+    return bool(name) and _TASK_IDENTITY.search(name) is None
 
 
 def _may_hold_data(directory: DataDirectory, image: KnownImage, is_data_server: bool) -> bool:
@@ -251,4 +260,7 @@ def _find_program_directories(
         around = [mount for mount in container.mounts if is_inside(path, mount.target)]
         innermost = max(around, key=lambda mount: len(mount.target), default=None)
         if innermost is None or not innermost.read_only:
-            yield DataDirectory(path, location, is_exact=True, is_exclusive=is_exclusive)
+            hostname = container.hostname if image.has_directory_per_hostname else None
+            yield DataDirectory(
+                path, location, is_exact=True, is_exclusive=is_exclusive, hostname=hostname
+            )

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from simswarm.analysis.plan.caveats import list_caveats
 from simswarm.analysis.plan.names import prefix_object_names
 from simswarm.analysis.surroundings import (
     adapt_constraint,
@@ -31,7 +32,7 @@ from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.data_changes import find_abandoned_directories
+from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
 from simswarm.scenario.loading.assume import apply_assumed_settings
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.load import load_for_plan
@@ -116,6 +117,8 @@ class StackPlan:
     """The node labels and attributes assumed to satisfy constraints, such as `db=true on w1`."""
     assumed_settings: tuple[str, ...] = ()
     """The other assumptions, such as the number and size of nodes: `cluster.workers=7 (…)`."""
+    caveats: tuple[str, ...] = ()
+    """The risks to data that the simulation doesn't decide, such as an incompatible version."""
 
 
 def plan_change(
@@ -190,6 +193,7 @@ def plan_change(
         data_left_behind=tuple(dict.fromkeys(_build_data_warnings(runner, start, services))),
         assumed_labels=() if _is_cluster_known(on) else _describe_node_labels(both),
         assumed_settings=_list_assumptions(both, on),
+        caveats=tuple(list_caveats(both, is_cluster_known=_is_cluster_known(on))),
     )
 
 
@@ -280,9 +284,9 @@ def _build_data_warnings(
         yield from _describe_changed_storage(spec.name, before, after)
         kept = dict.fromkeys(
             directory.location.name
-            for directory in after.persistent
+            for previous in before.persistent
+            for directory in find_continuations(previous, after)
             if directory.location.scope == "node"
-            and any(map(directory.has_same_files, before.persistent))
         )
         constraints = parse(spec.task.placement.constraints)
         count = sum(node_matches(constraints, node) for node in nodes)

@@ -282,6 +282,17 @@ def test_a_downgrade_of_any_well_known_server_is_not_checked(tmp_path, old, new,
     assert f"from {old} to {new}" in line
 
 
+@pytest.mark.parametrize(
+    ("tag", "named"), [("4.1", "4"), ("latest", "rabbitmq:latest"), ("3.9", "")]
+)
+def test_another_major_version_of_any_well_known_server_is_named(tmp_path, tag, named):
+    images, mounts = ("rabbitmq:3.8", f"rabbitmq:{tag}"), ["rows:/var/lib/rabbitmq"]
+    outcome = deploy(tmp_path, *(with_db(image, mounts, hostname="db") for image in images))
+    assert not outcome.findings
+    assert not outcome.unchecked
+    assert any(f"from 3 to {named}" in line for line in outcome.assumptions) == bool(named)
+
+
 def test_an_earlier_patch_release_of_postgresql_is_only_an_assumption(tmp_path):
     outcome = deploy(tmp_path, with_db("postgres:16.4"), with_db("postgres:16.2"))
     assert not outcome.unchecked

@@ -10,7 +10,7 @@ from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, L
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import describe_location
-from simswarm.scenario.data_changes import find_continuations
+from simswarm.scenario.data_changes import find_continuations, find_first_hostname
 from simswarm.scenario.data_locations import is_inside
 from simswarm.scenario.mount_contents import classify_path
 from simswarm.scenario.service_data import DataDirectory
@@ -28,6 +28,8 @@ _NOT_DATA = re.compile(
 _DATA_VARIABLE = re.compile(
     r"(\w+_)?(DATA|STORAGE|UPLOADS?|DB)_?(DIR|DIRECTORY|PATH|ROOT|FOLDER)=/"
 )
+_CONTAINER_ID = re.compile(r"[0-9a-f]{12}")
+"""The host name that Docker gives to a container by default."""
 
 
 def check_data_access(change: Change) -> Iterator[DataRisk]:
@@ -43,6 +45,7 @@ def check_data_access(change: Change) -> Iterator[DataRisk]:
     if kept:
         yield from _check_user(change, kept[0])
         yield from _check_dropped_slots(change, kept)
+        yield from _check_first_hostname(change)
     if kept and not any(directory.is_exact for directory in kept):
         yield from _check_path_settings(change, kept)
 
@@ -156,6 +159,20 @@ def _check_known_directory(change: Change, old: DataDirectory) -> Iterator[DataR
         yield Doubt(f"its new settings don't show that it still keeps its data in {old.path}")
     else:
         yield Caveat(f"the new program of {change.after.name} uses the data in {old.path}")
+
+
+def _check_first_hostname(change: Change) -> Iterator[DataRisk]:
+    name = find_first_hostname(change.before.storage.data, change.after.storage.data)
+    if name is None:
+        return
+    condition = (
+        f"{name} is the current host name of the container of {change.before.name} "
+        "(docker exec CONTAINER hostname)"
+    )
+    if _CONTAINER_ID.fullmatch(name):
+        yield Caveat(condition)
+    else:
+        yield Doubt(f"it starts empty unless {condition}; by default, that is the container's ID")
 
 
 def _check_dropped_slots(change: Change, kept: list[DataDirectory]) -> Iterator[DataRisk]:

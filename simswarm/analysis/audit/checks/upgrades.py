@@ -39,14 +39,17 @@ def find_version_change(change: Change) -> VersionChange | None:
     found = _find_database_change(change)
     if found and (found.is_refused or found.is_unsupported):
         return found
-    downgrade = _find_downgrade_on_kept_data(change)
-    if downgrade and downgrade.is_unsupported:
-        return downgrade
-    return found or downgrade
+    other = _find_change_on_kept_data(change)
+    if other and other.is_unsupported:
+        return other
+    return found or other
 
 
-def _find_downgrade_on_kept_data(change: Change) -> VersionChange | None:
-    """Return a downgrade of any image with data. Only a well-known server's is unsupported."""
+def _find_change_on_kept_data(change: Change) -> VersionChange | None:
+    """Return a downgrade of any image with data, or another major version of a well-known server.
+
+    Only the downgrade of a well-known server is unsupported.
+    """
     storage = change.after.storage
     if not change.kept_directories or storage.has_stateless_image or storage.data.image.proxy:
         return None
@@ -56,9 +59,19 @@ def _find_downgrade_on_kept_data(change: Change) -> VersionChange | None:
         return None
     downgrade = _find_downgrade(change)
     is_known_server = storage.data.image.holds is not None and storage.data.runs_server
-    if downgrade is None or is_known_server:
-        return downgrade
-    return downgrade._replace(is_unsupported=False)
+    if is_known_server:
+        return downgrade or _find_major_change(old, new)
+    return None if downgrade is None else downgrade._replace(is_unsupported=False)
+
+
+def _find_major_change(old_image: str, new_image: str) -> VersionChange | None:
+    """Return the change if the tags name different major versions, or only one names a version."""
+    old, new = _parse_version(old_image), _parse_version(new_image)
+    if old[:1] == new[:1]:
+        return None
+    return VersionChange(
+        str(old[0]) if old else old_image, str(new[0]) if new else new_image, is_refused=False
+    )
 
 
 def _find_database_change(change: Change) -> VersionChange | None:

@@ -13,7 +13,12 @@ from simswarm.scenario.data_locations import Location, is_inside, locate_mount
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.mount_contents import classify_mount
-from simswarm.scenario.service_data import DataDirectory, ServiceData, find_service_data
+from simswarm.scenario.service_data import (
+    DataDirectory,
+    ServiceData,
+    find_service_data,
+    is_fixed_hostname,
+)
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, Mount
@@ -21,8 +26,6 @@ from simswarm.worlds.sim.machine.known_images import KnownImage
 
 _APPEND_ONLY = re.compile(r"""--appendonly\s+["']?yes""")
 """The flag with which Redis is told to keep every write, and so is more than a cache."""
-_TASK_IDENTITY = re.compile(r"\.Task\.(ID|Name)\b")
-"""The template fields that differ between the successive tasks of a slot."""
 
 
 class Data(NamedTuple):
@@ -141,7 +144,7 @@ def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
             name = setting
     if not name:  # Docker uses the container's ID, or on the host network the node's name.
         return not any(network.target == "host" for network in task.networks)
-    return _TASK_IDENTITY.search(name) is not None
+    return not is_fixed_hostname(name)
 
 
 def _holds_data(data: ServiceData, mount: Mount) -> bool:
