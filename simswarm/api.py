@@ -20,6 +20,7 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.shipped import find_scenario
+from simswarm.scenario.text.files import is_text
 from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Span, parse_duration_argument
@@ -40,7 +41,7 @@ def run(
 
     Args:
         source: The scenario: the path of a file, the name of a built-in scenario such as
-            `"leader-crash"`, YAML text (a string with more than one line), or a `Scenario`.
+            `"leader-crash"`, YAML or JSON text (see `load_scenario`), or a `Scenario`.
         seed: The random seed. Defaults to the scenario's seed.
         set: Overrides of scenario settings, by path, such as `{"cluster.managers": 5}`. Not allowed
             if `source` is a `Scenario`; pass them to `load_scenario` instead.
@@ -103,4 +104,4 @@ def resolve_scenario(source: str | Path | Scenario, set: Mapping[str, Any] | Non
 
 
 def _is_file(source: str | Path | Scenario) -> bool:
-    return "\n" not in source if isinstance(source, str) else not isinstance(source, Scenario)
+    return not isinstance(source, Scenario) and not is_text(source)

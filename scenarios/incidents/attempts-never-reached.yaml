@@ -3,7 +3,7 @@
 # the window before the next one starts, so the limit of three is never reached.
 simswarm: 1
 name: attempts-never-reached
-title: A task is restarted a hundred times despite max_attempts of 3
+title: A task is restarted endlessly despite max_attempts of 3
 cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:

@@ -192,6 +192,11 @@ class Monitor:
         """Number of committed entries that were lost."""
         return self.raft.committed_lost
 
+    @property
+    def logs_diverged_at(self) -> Instant | None:
+        """The time from which the managers disagree on the committed log, or None if they agree."""
+        return self.raft.diverged_at
+
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:

@@ -80,5 +80,8 @@ def open_newest_bundles(count: int) -> list[Bundle]:
 
     paths = list_runs()
     if len(paths) < count:
-        raise InvalidUsage(f"found {len(paths)} of {count} required bundles in {DEFAULT_FOLDER}")
+        raise InvalidUsage(
+            f"found {len(paths)} of {count} required bundles in {DEFAULT_FOLDER}; "
+            "if you saved a run with --out, pass the path of its .swrun file"
+        )
     return [_open_validated_bundle(path) for path in paths[-count:]]

@@ -15,6 +15,9 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
+MIN_QUIET_TIME: Duration = SECOND
+"""The shortest time without failures that is worth reporting for an outage that hasn't ended."""
+
 
 class OutageNarrator:
     """Converts `traffic.state` records to story lines."""
@@ -32,13 +35,29 @@ class OutageNarrator:
         """Maps each flow to the numbers of failed requests in its current outage, by cause."""
         self._began: dict[str, Instant] = {}
         """Maps each flow to the start time of its current outage."""
+        self._last_failures: dict[str, TraceRecord] = {}
+        """Maps each flow to the latest `request.failed` record of its current outage."""
 
     def on_record(self, record: TraceRecord) -> None:
         """Process a record of one of the `OUTAGE_KINDS`."""
         if record.kind == "request.failed":
             self._failures[record.get("flow")][record.get("cause") or record.get("error")] += 1
+            self._last_failures[record.get("flow")] = record
         if (change := self._dater.on_record(record)) is not None:
             self._report_change(change.record, change.at)
+
+    def close(self, end: Instant) -> None:
+        """Report the outages whose failures stopped before `end`, without a recorded recovery.
+
+        The trace doesn't show whether the later requests succeeded, hang, or were never sent.
+        """
+        for flow, failure in self._last_failures.items():
+            # Even during an outage, the failures of a slow flow are one interval apart.
+            quiet_time = max(MIN_QUIET_TIME, 2 * self._dater.get_request_interval(flow))
+            if end - failure.t >= quiet_time:
+                text = f"no {_describe_flow(failure)} have failed since {failure.t / SECOND:.1f}s"
+                self._add_line(end, f"{text}, but a recovery isn't confirmed", "")
+        self._last_failures.clear()
 
     def _report_change(self, record: TraceRecord, since: Instant) -> None:
         """Add a story line when an outage starts, gains a new cause, or ends."""
@@ -54,6 +73,7 @@ class OutageNarrator:
                     summary += f"; most frequent cause ({count}): {main_cause}"
             reported.clear()
             del self._began[flow]
+            self._last_failures.pop(flow, None)
             self._add_line(since, f"{subject} succeed again: {summary}", "")
             return
         error = record.get("message")

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import OUTSIDE, list_flow_names
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.traffic.requests import TIMED_OUT
 
@@ -61,6 +61,10 @@ class OutageDater:
                 return OutageChange(self._date_recovery(record), record)
             self._outages.setdefault(record.get("flow"), _Outage(record.t)).undated = record
         return None
+
+    def get_request_interval(self, flow: str) -> Duration:
+        """Return the time between two requests of a flow, or 0 if the flow is unknown."""
+        return self._flows[flow].rate.interval if flow in self._flows else 0
 
     def _on_failed_request(self, record: TraceRecord) -> OutageChange | None:
         outage = self._outages.get(record.get("flow"))

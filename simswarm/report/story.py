@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right, insort
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -134,6 +135,9 @@ class Story:
         self._nodes: set[str] = set()
         self._up = self._raft_alone
         self._repeat_counts: dict[str, int] = {}
+        self._failed_attempts: Counter[tuple[str, str]] = Counter()
+        """Event id and command → the number of attempts that have failed since it succeeded."""
+        self._last_record_at: Instant = 0
         self._kill_times: dict[str, Instant] = {}
         """Task → the time at which the engine sent SIGKILL to its container."""
         self._indexes: dict[int, None] = {}
@@ -203,6 +207,7 @@ class Story:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process one record, and add any lines that result from it."""
+        self._last_record_at = record.t
         handler = self._handlers.get(record.kind)
         if record.kind == "process.boot":
             self._nodes.add(record.node)
@@ -301,6 +306,7 @@ class Story:
     def close(self) -> None:
         """Add and complete the lines that are still pending at the end of the run."""
         self._services.close()
+        self._outages.close(self._last_record_at)
         if self._no_leader_line is not None:
             self._no_leader_line.text = self._describe_no_leader(
                 " from here on", "nothing can be scheduled"
@@ -370,6 +376,7 @@ class Story:
         """Replace the lines of the initial deployment by a summary. Keep invariant violations."""
         self._services.reset_baseline()
         self._repeat_counts.clear()
+        self._failed_attempts.clear()
         self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
         self._add_line(record.t, describe_convergence(record))
 
@@ -406,14 +413,20 @@ class Story:
 
     def _on_command_result(self, record: TraceRecord) -> None:
         error = record.get("error") or ""
-        command = record.get("method", "")
+        command, event = record.get("method", ""), str(record.get("event") or "")
         if error:
             reason = truncate_to_one_line(_RPC_PREFIX.sub("", str(error)))
-            text, event = f"{command}: {reason}", str(record.get("event") or "")
+            text = f"{command}: {reason}"
+            if self._up:
+                self._failed_attempts[event, command] += 1
             self._concurrent_events.pop(event, None)
             self._add_line_with_repeat_limit(record.t, f"call {command}", text, event)
-        elif record.get("event") == self._event:
+            return
+        if record.get("event") == self._event:
             self._responded_at = record.t
+        if failures := self._failed_attempts.pop((event, command), 0):
+            text = f"{command}: succeeds after {plural(failures, 'failed attempt')}"
+            self._add_line_with_repeat_limit(record.t, f"success {command}", text, event)
 
     def _on_invariant_violation(self, record: TraceRecord) -> None:
         text = f"{record.get('name')} is violated: {record.get('message')}"
@@ -633,7 +646,9 @@ class Story:
     def _on_store_stalled(self, record: TraceRecord) -> None:
         successor = record.get("successor")
         consequence = (
-            f"leadership passes to {successor}" if successor else "no manager can take over"
+            f"it tries to transfer leadership to {successor}"
+            if successor
+            else "no manager can take over"
         )
         waited = f"{WEDGE_TIMEOUT // SECOND} s"
         self._add_line(

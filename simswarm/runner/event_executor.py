@@ -11,7 +11,7 @@ Events are scheduled in `timeline.py`. Docker commands are implemented in `docke
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import combinations, product
@@ -67,6 +67,13 @@ CANNOT_RESTART_MESSAGE = (
 NOTHING_TO_HEAL = "no matching partition or link fault is active: heal does nothing"
 
 
+class _Overlap(NamedTuple):
+    """A fault that began during another of its kind, and its planned end, if it has one."""
+
+    firing: Firing
+    end: Instant | None
+
+
 class UndoAction(NamedTuple):
     """The nodes that an event affected, and the callback that reverts its effect."""
 
@@ -110,8 +117,12 @@ class EventExecutor:
         self._instant_faults = InstantFaults()
         self._firings: dict[int, int] = {}
         """The number of firings of each event."""
+        self.repeated_crashes: dict[int, Event] = {}
+        """The one-time `crash` events whose targets were all down already, by their number."""
         self._faults: dict[int, Event] = {}
         """Network faults that have not been undone, and the events that caused them."""
+        self._overlaps: defaultdict[tuple[str, str], list[_Overlap]] = defaultdict(list)
+        """Verb and node → the crashes or pauses that found the node in that state already."""
         self._cluster = scenario.cluster
         self._scenario = scenario
         self.machine_faults = MachineFaults(world, scenario.cluster.machines)
@@ -499,6 +510,8 @@ class EventExecutor:
             state = f"{'are' if len(idle) > 1 else 'is'} {current_state}"
             remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
         is_idle = not affected and not switches
+        if is_idle and nodes and event.verb == "crash" and event.every is None:
+            self.repeated_crashes[self._number] = event
         # `restart: all` is a common way to end whatever crashes there were, if any.
         is_ending = isinstance(action, actions.Restart | actions.Resume)
         is_redundant = is_ending and bool(nodes) and not (wiped and event.verb == "restart")
@@ -508,6 +521,7 @@ class EventExecutor:
         for switch in switches:
             world.set_power(switch, is_on=event.verb == "restart")
         self._check_process_fault(action, nodes, affected)
+        self._track_overlaps(event, idle, affected)
         for name in affected:
             execute(name)
         if isinstance(action, actions.Pause):
@@ -517,6 +531,16 @@ class EventExecutor:
         return UndoAction(
             affected, partial(self._end_process_fault, event, affected, switches), self._firing
         )
+
+    def _track_overlaps(self, event: Event, idle: Sequence[str], affected: Sequence[str]) -> None:
+        """Remember a crash or pause that lasts only as long as an earlier event's does."""
+        if event.verb in ("crash", "pause"):
+            end = None if event.undo_after is None else self._world.t + event.undo_after
+            for name in idle:
+                self._overlaps[event.verb, name].append(_Overlap(self._firing, end))
+        else:  # An explicit `restart` or `resume` is meant to end all of them.
+            for name in affected:
+                self._overlaps.pop(("crash" if event.verb == "restart" else "pause", name), None)
 
     def _check_process_fault(
         self, action: actions.NodeAction, nodes: Sequence[str], affected: Sequence[str]
@@ -578,6 +602,9 @@ class EventExecutor:
         for switch in switches:
             self._world.set_power(switch, is_on=True)
         for name in nodes:
+            for firing, end in self._overlaps.pop((event.verb, name), ()):
+                if end is None or self._world.t < end:
+                    firing.missed = f"the end of an earlier {event.verb} of {name} cut it short"
             match event.action:
                 case actions.Pause():
                     self._world.resume(name)

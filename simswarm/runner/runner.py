@@ -81,6 +81,7 @@ from simswarm.runner.simulation import Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.runner.state.shortages import format_shortage_notes
+from simswarm.runner.state.stalled_store import format_stall_notes
 from simswarm.runner.waiting import (
     GOSSIP_PATIENCE,
     PATIENCE,
@@ -728,6 +729,7 @@ class ScenarioRunner:
         warnings += self.simulation.expectations.describe_early_passes(first_fault_at)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += self.simulation.view.split_brain.list_notes()
+        warnings += format_stall_notes(self.world.trace)
         warnings += format_leak_notes(self.world)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 

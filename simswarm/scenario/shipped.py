@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from pathlib import Path
 
@@ -29,6 +30,6 @@ def list_shipped_scenarios() -> dict[str, Path]:
 def find_scenario(text: str) -> Path:
     """Resolve a command's FILE argument, which is a path or the name of a shipped scenario."""
     path = Path(text)
-    if path.exists():
+    if os.path.exists(path):  # Unlike `Path.exists`, it doesn't raise for an overlong name.
         return path
     return list_shipped_scenarios().get(text, path)

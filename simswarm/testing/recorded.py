@@ -36,6 +36,10 @@ from simswarm.testing.arguments import convert_stack_argument
 OFFSETS = 400
 """The number of distinct microsecond offsets that are assigned to events (I2)."""
 _NAME = "recorded"
+_REPEATED_CRASH = (
+    "nothing crashed because every target was down already; `random(…)` also picks nodes that are "
+    "down, so crash different nodes in one call, as in `random(3, managers)`, or name them"
+)
 
 
 class RecordedCluster(Cluster):
@@ -166,10 +170,18 @@ class RecordedCluster(Cluster):
         """
         # A test may end right after it has injected a fault, and check the effect itself.
         end = self._runner.world.t + 1
+        simulation = self._runner.simulation
+        # A scenario reports such a crash in a note, but a test has no notes.
+        failures = {
+            number: (event, _REPEATED_CRASH)
+            for number, event in simulation.actions.repeated_crashes.items()
+        }
+        for failure in simulation.find_failed_events(end):
+            failures[failure.number] = (failure.event, failure.reason)
         return [
-            f"{format_event_name(failure.event, failure.number)}: {failure.reason}"
-            for failure in self._runner.simulation.find_failed_events(end)
-            if not failure.event.may_fail and failure.number not in self._raised_actions
+            f"{format_event_name(event, number)}: {reason}"
+            for number, (event, reason) in sorted(failures.items())
+            if not event.may_fail and number not in self._raised_actions
         ]
 
     @property

@@ -155,6 +155,7 @@ def test_an_undecided_run_exits_with_3(cli):
         (["replay", "none.swrun"], "there is no such file"),
         (["replay", "tiny.yaml"], "not a run bundle"),
         (["trace", "last"], "found 0 of 1 required bundles"),
+        (["trace", "last"], "with --out, pass the path"),
         (["diff", "one"], "diff compares two bundles"),
         (["check"], "expected at least one file"),
         (["check", "--explain", "E999"], "unknown error code E999"),

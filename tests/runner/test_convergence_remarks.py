@@ -29,7 +29,7 @@ def test_the_crash_of_an_idle_worker_is_not_reported_as_a_recovery():
     (converged,) = run.expectations
     assert "stayed converged after the event (never disturbed up to 10.0 s)" in converged.message
     (note,) = describe_run(run.result)
-    assert "running(SERVICE)" in note
+    assert "`random(running(SERVICE))`" in note
     assert not any(line.text.endswith(": ") for line in Story().tell(run.records))
 
 

@@ -55,3 +55,18 @@ def test_the_state_before_a_command_does_not_satisfy_a_check_after_it(code, verd
     (result,) = run.expectations
     assert result.verdict == verdict
     assert result.measured != 0
+
+
+@pytest.mark.parametrize(("condition", "verdict"), [("none", "undecided"), ("any", "pass")])
+def test_a_state_that_a_fault_ends_permanently_does_not_pass(condition, verdict):
+    deploy = f"{{restart_policy: {{condition: {condition}}}}}"
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "begin: converged\n"
+        "cluster: {managers: 1, workers: 0}\n"
+        f"stack: {{services: {{web: {{image: 'web:1', deploy: {deploy}}}}}}}\n"
+        "events: [{id: kill, at: 1s, container: {target: web.1, exit: 137}}]\n"
+        "expect: [{eventually: services.web.running == 1, after: kill, within: 10s}]\n"
+        "until: 12s\n"
+    )
+    assert run.verdict == verdict

@@ -40,6 +40,7 @@ class World:
 
     hosts = dict.fromkeys(("m1", "m2", "m3", "w1", "w2"))
     committed_lost = 0
+    logs_diverged_at = None
     cut: tuple[str, ...] = ()
 
     def is_cut(self, a, b):

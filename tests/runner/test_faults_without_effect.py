@@ -142,3 +142,15 @@ def test_the_refused_restart_of_a_manager_without_its_disk_leaves_the_run_undeci
     )
     (premise,) = run.unmet_premises
     assert (run.verdict, premise.event) == ("undecided", 1)
+
+
+@pytest.mark.parametrize("verb", ["crash", "pause"])
+@pytest.mark.parametrize(("duration", "verdict"), [("1s", "pass"), ("5s", "undecided")])
+def test_a_fault_that_the_end_of_an_earlier_one_cuts_short_is_missed(verb, duration, verdict):
+    run = simswarm.run(
+        "simswarm: 1\n"
+        "cluster: {managers: 1, workers: 1}\n"
+        f"events: [{{at: 1s, {verb}: w1, for: 2s}}, {{at: 2s, {verb}: w1, for: {duration}}}]\n"
+        "until: 10s\n"
+    )
+    assert run.verdict == verdict

@@ -18,6 +18,7 @@ from simswarm.files.problems import did_you_mean
 from simswarm.files.userfiles import open_file
 from simswarm.runner.expectations.availability import DOWN_AT_END, DOWN_AT_WINDOW_END
 from simswarm.runner.journal import Journal, Row
+from simswarm.runner.state.stalled_store import STORE_STALLED
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.variables import find_used_variables
 from simswarm.scenario.model import Scenario
@@ -63,6 +64,8 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
     notes = []
     if find_begin_failure(result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
+    if any(warning.startswith(STORE_STALLED) for warning in result["warnings"]):
+        notes.append(STORE_STALLED)
     notes += [
         f"the time of '{expectation['name']}' skips an earlier convergence, "
         "whose `stable` period was interrupted"
@@ -71,7 +74,7 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
     ]
     notes += [
         f"'{expectation['name']}' measured no recovery (a node fault can target "
-        "`running(SERVICE)`): the services stayed converged after the event"
+        "`random(running(SERVICE))`): the services stayed converged after the event"
         for expectation in result["expectations"]
         if expectation.get("undisturbed")
     ]

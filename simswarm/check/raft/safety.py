@@ -111,8 +111,8 @@ class RaftSafety:
         self.matching = Invariant("log matching", clock)
         self.completeness = Invariant("leader completeness", clock)
         self.machines = Invariant("state machine safety", clock)
-        self.committed_lost = 0
-        """Number of committed entries that were later lost or overwritten."""
+        self._lost: set[tuple[Index, int]] = set()
+        """The indexes and chain hashes of the committed entries that were lost or overwritten."""
         self._logs: dict[str, TrackedLog] = {}
         self._entry_hashes: dict[tuple[Index, Term], int] = {}
         """(Index, term) → the chain hash in the first log that contained this entry."""
@@ -127,6 +127,17 @@ class RaftSafety:
     @property
     def invariants(self) -> tuple[Invariant, ...]:
         return (self.election, self.matching, self.completeness, self.machines)
+
+    @property
+    def committed_lost(self) -> int:
+        """The number of distinct committed entries that were later lost or overwritten."""
+        return len(self._lost)
+
+    @property
+    def diverged_at(self) -> Instant | None:
+        """The time from which the managers disagree on the committed log, or None if they agree."""
+        violations = [*self.completeness.violations, *self.machines.violations]
+        return min((violation.at for violation in violations), default=None)
 
     def count_elections(self) -> int:
         """Return the number of terms that had a leader."""
@@ -161,7 +172,7 @@ class RaftSafety:
 
         Later committed entries are counted as lost, because only the other managers had them.
         """
-        self.committed_lost += max(0, len(self._committed) - index)
+        self._record_lost_entries(index + 1, len(self._committed))
         self._logs = {name: log for name, log in self._logs.items() if name == manager}
         del self._committed[index:]
         self._commit_terms = [(0, len(self._committed))]
@@ -291,7 +302,7 @@ class RaftSafety:
         known = min(commit, len(committed))
         if known > log.floor and log.at(known) != committed[known - 1]:
             index = _find_first_difference(log, committed, known)
-            self.committed_lost += known - index + 1
+            self._record_lost_entries(index, known)
             message = f"{log.name} overwrote the committed entry {index} with a different entry"
             self.machines.fail(message)
             return
@@ -301,6 +312,10 @@ class RaftSafety:
                 self._commit_terms[-1] = (self._commit_terms[-1][0], commit)
             else:
                 self._commit_terms.append((term, commit))
+
+    def _record_lost_entries(self, first: Index, last: Index) -> None:
+        """Record the loss of the committed entries from `first` up to and including `last`."""
+        self._lost.update(enumerate(self._committed[first - 1 : last], first))
 
     def _check_election(self, log: TrackedLog, term: Term) -> None:
         self.election.checked += 1
@@ -315,7 +330,7 @@ class RaftSafety:
         if upto <= log.last and (upto <= log.floor or log.at(upto) == self._committed[upto - 1]):
             return
         index = _find_first_difference(log, self._committed, upto)
-        self.committed_lost += upto - index + 1
+        self._record_lost_entries(index, upto)
         message = f"{log.name} became leader in term {term} without the committed entry {index}"
         self.completeness.fail(message)
 

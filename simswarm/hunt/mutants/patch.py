@@ -137,6 +137,11 @@ class Mutant(Value, frozen=True):
         return self.caught_by[0] not in LIVENESS
 
     @property
+    def is_managers_only(self) -> bool:
+        """True if the bug is in code that only managers-only hunts execute."""
+        return self.changes.startswith(("hunt.raft.", "swarm.raft.sessions."))
+
+    @property
     def is_rare(self) -> bool:
         """True if the bug affects only about one call in a hundred."""
         return self.id.endswith(RARE)

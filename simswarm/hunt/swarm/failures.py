@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from simswarm.hunt.mutants import planted
+from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, VIOLATED, Outcome
 from simswarm.hunt.swarm.states import find_reached_states
 from simswarm.runner.bootstrap import FormationFailed
@@ -140,9 +140,9 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
 
     Raises:
         ScenarioError: the scenario can't be run.
-        Unsupported: its `x-mutant` is unknown.
+        Unsupported: its `x-mutant` is unknown, or can't affect a full swarm.
     """
-    with planted(scenario.x_mutant or ""):
+    with plant_scenario_bug(scenario):
         try:
             run = play(
                 scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False

@@ -24,7 +24,7 @@ from typing import Any, Literal, TypeAlias
 
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.moments import AfterEvent, Moment, Window
+from simswarm.scenario.grammar.moments import AfterEvent, Moment, Throughout, Window
 from simswarm.scenario.model.expect import Always, Availability, Expectation, Running
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value, replace
@@ -349,24 +349,56 @@ class EventuallyChecker(ExpectationChecker):
 class StateChecker(EventuallyChecker):
     """Checks that the cluster reaches a state, which it may have been in before the check began.
 
-    When an event fires, its command has changed nothing yet. A pass at that instant is therefore
-    withdrawn if the state ends before the command returns.
+    When an event fires, it may have changed nothing yet. A pass at that instant is therefore
+    withdrawn if the state ends before the event's command returns. If the state ends later, and
+    doesn't return by the deadline, the pass is doubtful.
     """
 
+    _held_before_event = False
+    """True while the state may be a leftover from before the event."""
+    _events_at_start = 0
+    _ended_at: Instant | None = None
+    """The time at which the leftover state ended, unless it has returned."""
+
+    def is_in_state(self) -> bool:
+        """Return True if the cluster is now in the expected state."""
+        raise NotImplementedError
+
     def observe(self, now: Instant) -> None:
-        """Withdraw a pass that described the state before a command, and then observe as usual."""
-        after = self.check.after
-        if (
-            self.verdict == "pass"
-            and self.at == self.start
-            and isinstance(after, AfterEvent)
-            and not after.delay
-            and self.view.action_results.is_command_in_flight(after.id, now)
-            and self.evaluate(now, now) is None
-        ):
-            self.verdict = self.at = self.measured = self.margin = None
-            self.reported = False
+        """Observe as usual, and follow a state that dates from before the event."""
+        after, start = self.check.after, self.start
+        if isinstance(after, AfterEvent) and not after.delay:
+            if start is None:
+                self._held_before_event = self.is_in_state()
+            elif self.verdict == "pass" and self.at == start:
+                self._review_immediate_pass(after.id, now)
         super().observe(now)
+        if now == start or self.verdict is None:
+            self._events_at_start = self.view.action_results.event_count
+
+    def _review_immediate_pass(self, event: str, now: Instant) -> None:
+        results = self.view.action_results
+        if results.is_command_in_flight(event, now) and self.evaluate(now, now) is None:
+            self.verdict = self.at = self.measured = self.margin = self._ended_at = None
+            self.reported = False
+        elif not self._held_before_event or self.is_late(now):
+            return
+        elif self._ended_at is not None:
+            if self.is_in_state():
+                self._ended_at, self._held_before_event = None, False
+        elif results.event_count > self._events_at_start:
+            self._held_before_event = False  # Another event may be the one that ends the state.
+        elif not self.is_in_state():
+            self._ended_at = now
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the state existed only until the event took effect."""
+        if self._ended_at is None:
+            return ""
+        return (
+            f"this was true only until the event took effect, at {seconds(self._ended_at)}; "
+            "`converged` measures a recovery"
+        )
 
 
 class AlwaysChecker(ExpectationChecker):
@@ -390,6 +422,16 @@ class AlwaysChecker(ExpectationChecker):
     def is_broken(self) -> bool:
         """Return True if a limit has been exceeded so far."""
         return False
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the window covered only the first of an event's occurrences."""
+        window, times = self.window, self.view.event_times
+        if isinstance(window, Throughout) and window.id in times.repeated & times.undone.keys():
+            return (
+                f"only the first occurrence of '{window.id}' was checked; "
+                f"use `during: {window.id}..end`, or a separate event for each occurrence"
+            )
+        return ""
 
     def explain_insufficient_data(self) -> str:
         """Explain why the collected data is insufficient for a verdict; empty if it suffices."""

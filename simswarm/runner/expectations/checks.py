@@ -117,7 +117,7 @@ class NeverTrueChecker(ConditionHoldsChecker):
         view, condition = self.view, self.check.condition
         self.has_evaluated = True
         self._has_run |= any(view.truth.healthy.get(path.parts[1]) for path in condition.paths)
-        has_events = view.action_results.has_events
+        has_events = view.action_results.event_count > 0
         if self._true_since is None:
             if not self._has_run and not has_events and condition.evaluate(build_variables(view)):
                 self._true_since = now
@@ -142,13 +142,13 @@ class NeverTrueChecker(ConditionHoldsChecker):
 class BecomesTrueChecker(StateChecker):
     """Checks that a condition becomes true by a deadline (`eventually`)."""
 
-    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
+    def is_in_state(self) -> bool:
+        """Return True if the condition holds."""
+        return bool(self.check.condition.evaluate(build_variables(self.view)))
 
-        return (
-            (now, "true after ")
-            if self.check.condition.evaluate(build_variables(self.view))
-            else None
-        )
+    def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
+        """Check whether the condition holds."""
+        return (now, "true after ") if self.is_in_state() else None
 
     def describe_failure(self) -> str:
 

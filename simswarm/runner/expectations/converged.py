@@ -8,6 +8,8 @@ A node that is cut off or paused looks healthy until its heartbeats time out. Wh
 tasks of the services, convergence is not confirmed: either Swarm notices the loss and replaces the
 tasks, or the node returns and the monitoring period starts again.
 
+A swarm also looks stable while its leader can't commit writes. A pass on such a state is undecided.
+
 Source: docker/cli cli/command/service/progress/progress.go waits for the same period (the update's
 `monitor`, or 5 s). Not checked: whether the nodes' gossiped tables agree.
 """
@@ -215,6 +217,8 @@ class ConvergedChecker(EventuallyChecker):
         self._remarks: list[str] = []
         self._earlier_updates: list[str] = []
         """The services whose update began before the event, and was in progress at the start."""
+        self._doubt = ""
+        """The reason why the committed state was out of date when the expectation passed."""
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
@@ -233,6 +237,20 @@ class ConvergedChecker(EventuallyChecker):
             super().observe(now)
         if self.measured == 0 and self._has_stayed_converged(now):
             self._undisturbed_until = now
+        if self.measured is not None:
+            self._doubt = self._explain_outdated_state(now)
+
+    def _explain_outdated_state(self, now: Instant) -> str:
+        after, results = self.check.after, self.view.action_results
+        awaits_command = self._has_stayed_converged(now) and results.is_command_in_flight(
+            after.id, now
+        )
+        lag = self.view.explain_uncommitted_state(awaits_command=awaits_command)
+        return f"the swarm looked converged at {seconds(now)}, but {lag}" if lag else ""
+
+    def explain_doubtful_pass(self) -> str:
+        """Return the reason why the state that passed was out of date, or an empty string."""
+        return self._doubt
 
     def _track_earlier_updates(self, now: Instant) -> None:
         after, start = self.check.after, self.start

@@ -8,7 +8,7 @@ containers that really run. Behind a partition the two differ.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.runner.expectations.checker import (
@@ -116,11 +116,15 @@ def _list_forbidden_holders(
     """Return the nodes outside `only` that hold a secret or config.
 
     Managers have everything in their encrypted stores, so they count only where they run a task.
+    A container keeps its files even after the node's agent has discarded its own copy.
     """
     key = ("secret", check.secret) if check.secret else ("config", check.config or "")
-    holders: Iterable[str] = view.truth.secret_holders.get(key, ())
+    holders = {*view.truth.secret_holders.get(key, ())}
+    for container in view.truth.containers.values():
+        if key in view.committed.task_files.get(container.task, ()):
+            holders.add(container.node)
     allowed = resolver.nodes(check.only) if holders else ()
-    return [name for name in holders if name not in allowed]
+    return sorted(holders.difference(allowed))
 
 
 def _list_forbidden_nodes(check: model.Check, view: ClusterView, resolver: Resolver) -> list[str]:
@@ -130,7 +134,7 @@ def _list_forbidden_nodes(check: model.Check, view: ClusterView, resolver: Resol
             running = _count_running_by_node(check, view)
             return sorted(_count_misplaced_tasks(check, running, view, resolver))
         case model.Exposure():
-            return sorted(_list_forbidden_holders(check, view, resolver))
+            return _list_forbidden_holders(check, view, resolver)
         case _:
             return []
 
@@ -197,6 +201,11 @@ class ReachesBoundsChecker(StateChecker):
     _has_left_bounds = False
     _has_passed_at_deadline = False
 
+    def is_in_state(self) -> bool:
+        """Return True if the measured count is within its bounds."""
+        value = measure_count(self.check, self.view, self.resolver)
+        return value is not None and get_bounds(self.check).holds(value)
+
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the measured count is within its bounds."""
         value = measure_count(self.check, self.view, self.resolver)
@@ -246,10 +255,13 @@ class ReachesBoundsChecker(StateChecker):
     def on_deadline_missed(self, now: Instant) -> None:
         """Judge the count as it is now, even if the service hasn't settled."""
         value = measure_count(self.check, self.view, self.resolver)
-        is_in_bounds = value is not None and get_bounds(self.check).holds(value)
         if value is None:
             self.decide("undecided", now, f"no active node has a value for '{self.check.by}'")
-        elif is_in_bounds and self._may_distribution_change() and not self._explain_transition():
+        elif (
+            self.is_in_state()
+            and self._may_distribution_change()
+            and not self._explain_transition()
+        ):
             self._has_passed_at_deadline = True
             self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
             self.decide(
@@ -264,7 +276,7 @@ class ReachesBoundsChecker(StateChecker):
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the count was within its bounds only in an outdated view."""
-        return self._frozen_count
+        return self._frozen_count or super().explain_doubtful_pass()
 
 
 class StaysInBoundsChecker(AlwaysChecker):
@@ -318,7 +330,7 @@ class StaysInBoundsChecker(AlwaysChecker):
         """Return a reason if there was no task to check, or if the view was outdated at the end."""
         if not self._has_checked_task:
             return f"no task of {self.check.service} was running, so there was nothing to check"
-        return self._frozen_count
+        return self._frozen_count or super().explain_doubtful_pass()
 
     def close(self, now: Instant) -> None:
         """End any ongoing violation, and pass unless a verdict has already been set."""

@@ -1,6 +1,7 @@
-"""Detects verdicts that are unreliable because a split brain left the committed state out of date.
+"""Detects verdicts that are unreliable because the committed state isn't what the managers see.
 
-The periods in which that was the case are recorded in `state/split_brain.py`.
+That is the case during some split brains (`state/split_brain.py`), and once a violation of Raft's
+safety has left the managers with different committed logs.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from simswarm.runner.expectations.checker import (
 )
 from simswarm.scenario.grammar.variables import LAST_COMMAND
 from simswarm.scenario.model import expect as model
+from simswarm.swarm.base.time import SECOND
 
 _ACTUAL_SERVICE_VARIABLES = (
     "healthy",
@@ -36,6 +38,12 @@ def find_stale_state_reason(checker: ExpectationChecker) -> str:
         start, window_end = checker.span
         if window_end is not None:
             end = min(end, window_end)
+    diverged_at = checker.view.logs_diverged_at
+    if diverged_at is not None and diverged_at <= end:
+        return (
+            f"the managers have no common view from {diverged_at / SECOND:.1f} s on, because they "
+            "disagree on the committed log"
+        )
     return checker.view.split_brain.explain_stale_state(end if start is None else start, end)
 
 

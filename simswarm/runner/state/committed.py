@@ -216,6 +216,11 @@ class CommittedState:
     """The files in `/run/secrets` that any service has or has had."""
     slot_names: dict[str, None] = field(default_factory=dict)
     """The display names of all tasks so far, such as `web.2`."""
+    task_files: dict[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
+    """Task id → the kind and name of each of its secrets and configs, if it has any.
+
+    Deleted tasks are kept, because a container on an unreachable node outlives its task.
+    """
     labels: dict[tuple[str, str], None] = field(default_factory=dict)
     """The key and value of each label that any node has or has had."""
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
@@ -405,6 +410,11 @@ class CommittedState:
                 self._update_service_counters(service, task, 1)
         if old is None and not deleted:
             self.slot_names[self.slot_name(task)] = None
+            container = task.spec.container
+            secrets = (("secret", secret.name) for secret in container.secrets)
+            configs = (("config", config.name) for config in container.configs)
+            if files := (*secrets, *configs):
+                self.task_files[task.id] = files
         if old is not None or deleted:
             self._update_node_counters(old if old is not None else task, -1)
         if not deleted:

@@ -96,8 +96,8 @@ class ActionResults:
     """Event id → reason, for long-running events (`patch`) that have not finished."""
     response_times: dict[str, Instant | None] = field(default_factory=dict)
     """Id of an event that has sent a command → the time of the first response, or None so far."""
-    has_events: bool = False
-    """True once any event has fired."""
+    event_count: int = 0
+    """The number of times that any event has fired."""
     _effective: dict[str, None] = field(default_factory=dict)
     """Ids of events that had an effect at least once."""
     _succeeded: dict[str, None] = field(default_factory=dict)
@@ -109,7 +109,7 @@ class ActionResults:
 
     def record_event(self, event: str | None, idle: str) -> None:
         """Record that an event fired. `idle` is the reason why it had no effect, or else ""."""
-        self.has_events = True
+        self.event_count += 1
         if event is None:
             return
         if not idle:
@@ -150,6 +150,8 @@ class EventTimes:
     """The times at which each event first fired and was undone, and the end of the run."""
 
     fired: dict[str, Instant] = field(default_factory=dict)
+    repeated: set[str] = field(default_factory=set)
+    """The events that have fired more than once."""
     undone: dict[str, Instant] = field(default_factory=dict)
     undo_due: dict[str, Instant] = field(default_factory=dict)
     """The scheduled end times of events with a duration (`for`), and of random fault injection."""
@@ -165,6 +167,8 @@ class EventTimes:
 
     def fire(self, id: str, at: Instant) -> None:
         """Record that an event fires."""
+        if id in self.fired:
+            self.repeated.add(id)
         self.fired.setdefault(id, at)
 
     def undo(self, id: str, at: Instant) -> None:

@@ -16,6 +16,7 @@ from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.health_checks import HealthCheckUse
 from simswarm.runner.state.requests import Requests
 from simswarm.runner.state.split_brain import SplitBrain
+from simswarm.runner.state.stalled_store import find_expired_ready_nodes, has_uncommitted_entries
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
@@ -88,6 +89,11 @@ class ClusterView:
         """Number of committed log entries that were found to be lost."""
         assert self._monitor is not None, "only the invariants find lost entries"
         return self._monitor.committed_lost
+
+    @property
+    def logs_diverged_at(self) -> Instant | None:
+        """The time from which the managers are known to disagree on the committed log, or None."""
+        return None if self._monitor is None else self._monitor.logs_diverged_at
 
     def gossip_tables(self, name: str) -> NodeNetworks | None:
         """Return a node's routing tables, or None if they are unavailable.
@@ -250,6 +256,30 @@ class ClusterView:
             if known.find_node(name) is facts and self._can_reach_leader(name):
                 return name
         return None
+
+    def explain_uncommitted_state(self, *, awaits_command: bool) -> str:
+        """Explain why the committed state lags behind what the leader knows, or return "".
+
+        Only a simulated leader can be inspected. If `awaits_command` is true, even a recent write
+        counts, because it may be the command's own or hold it up.
+        """
+        name = self.truth.leader
+        host = self._world.hosts.get(name)
+        if not isinstance(host, Host) or not isinstance(host.node, Node):
+            return ""
+        leader = host.node.manager
+        if leader is None:
+            return ""
+        reasons = [
+            f"{node} counted as ready although its session had expired"
+            for node in find_expired_ready_nodes(leader)
+            if self._can_reach_leader(node)  # Other nodes needn't be ready.
+        ]
+        if leader.store.is_wedged():
+            reasons.append(f"{name}'s store was stalled")
+        elif awaits_command and has_uncommitted_entries(leader):
+            reasons.append(f"the event's command was still waiting for {name} to commit a write")
+        return ", and ".join(reasons)
 
     def explain_unrecoverable(self) -> str:
         """Return an explanation if too many managers' disks are lost or damaged to regain a quorum.

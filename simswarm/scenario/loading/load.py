@@ -137,8 +137,8 @@ def load_scenario(
     Args:
         source: The path of a scenario file, the name of a built-in scenario such as
             `"leader-crash"`, or YAML text. A string is treated as YAML if it contains a newline or
-            a colon followed by a space. Paths in the scenario are relative to its file, or to the
-            current directory for YAML text.
+            a colon followed by a space, or starts with `{`. Paths in the scenario are relative to
+            its file, or to the current directory for YAML text.
         set: Values that override those in the file, keyed by path as for `--set`, such as
             `{"cluster.managers": 5}`.
         runnable: If True, also refuse valid features that simswarm can't run yet.

@@ -21,6 +21,7 @@ from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import open_file, read_file
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.scenario.text.confinement import OUTSIDE, Confinement
+from simswarm.swarm.base.errors import ScenarioError
 
 TEXT_NAME = "scenario"
 """The file name that messages show for a scenario that was given as text."""
@@ -74,9 +75,22 @@ def _suggest_shipped_scenario(file: str) -> str:
     return did_you_mean(file, shipped) if is_name and file not in shipped else ""
 
 
-def is_text(source: str | FilePath) -> bool:
-    """Return True if a source is YAML text, not a path: a string with a newline or `: `."""
-    return isinstance(source, str) and ("\n" in source or ": " in source)
+def is_text(source: object) -> bool:
+    """Return True if a source is YAML text, not a path.
+
+    Text is a string that contains a newline or `: `, or that starts with `{`, as JSON does.
+
+    Raises:
+        ScenarioError: The source is neither a string nor a path.
+    """
+    if isinstance(source, str):
+        return "\n" in source or ": " in source or source.lstrip().startswith("{")
+    if not isinstance(source, os.PathLike):
+        hint = "; pass json.dumps(…) of it" if isinstance(source, Mapping) else ""
+        raise ScenarioError(
+            f"expected a scenario's path or YAML text, found {type(source).__name__}{hint}"
+        )
+    return False
 
 
 def get_base_directory(source: str | FilePath) -> FilePath:

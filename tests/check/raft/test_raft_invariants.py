@@ -109,6 +109,17 @@ def test_members_that_commit_different_entries_are_caught():
     assert safety.committed_lost == 1
 
 
+def test_a_lost_entry_is_counted_once_however_often_its_loss_is_seen():
+    safety = watch()
+    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b")))
+    safety.on_step("m1", member(1, 2, Role.LEADER))
+    for name, role in (("m2", Role.LEADER), ("m3", Role.FOLLOWER)):
+        safety.on_write_requested(name, write((1, 1, "a"), (2, 2, "z")))
+        safety.on_step(name, member(2, 2, role))
+    assert len(safety.machines.violations) == 2
+    assert safety.committed_lost == 1
+
+
 def test_a_commit_beyond_the_log_is_caught():
     safety = watch()
     safety.on_step("m1", member(1, 4))

@@ -17,7 +17,7 @@ def test_mgr05_a_leader_whose_writes_reach_too_few_hands_over_and_nothing_is_los
     told = next(
         number
         for number, line in enumerate(story)
-        if "m1's store has been stalled for 30 s: leadership passes to m2" in line
+        if "m1's store has been stalled for 30 s: it tries to transfer leadership to m2" in line
     )
     after = "\n".join(story[told:])
     assert "m2 is leader, term 2" in after
