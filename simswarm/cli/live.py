@@ -45,7 +45,7 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.cli.variables import ENV, ENV_FILE
-from simswarm.extras import MissingExtra, needed_by
+from simswarm.extras import MissingExtra, is_installed, needed_by
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
@@ -620,7 +620,8 @@ def _print_running_swarm_hints(name: str, dir: Path | None, *, has_hosts: bool) 
     parts = "privileged containers" if has_hosts else "processes"
     print_status(f"the live swarm '{name}' and its {parts} are still running")
     if has_hosts:
-        print_status(f'  use       eval "$(simswarm live env{selector})"')
+        remark = "" if is_installed("starlette") else "  # needs the extra [serve]"
+        print_status(f'  use       eval "$(simswarm live env{selector})"{remark}')
     print_status(f"  remove    simswarm live down{selector}")
 
 

@@ -68,10 +68,10 @@ NOTHING_TO_HEAL = "no matching partition or link fault is active: heal does noth
 
 
 class _Overlap(NamedTuple):
-    """A fault that began during another of its kind, and its planned end, if it has one."""
+    """A fault that began during another of its kind, and its planned end."""
 
     firing: Firing
-    end: Instant | None
+    end: Instant
 
 
 class UndoAction(NamedTuple):
@@ -533,14 +533,14 @@ class EventExecutor:
         )
 
     def _track_overlaps(self, event: Event, idle: Sequence[str], affected: Sequence[str]) -> None:
-        """Remember a crash or pause that lasts only as long as an earlier event's does."""
-        if event.verb in ("crash", "pause"):
-            end = None if event.undo_after is None else self._world.t + event.undo_after
-            for name in idle:
-                self._overlaps[event.verb, name].append(_Overlap(self._firing, end))
-        else:  # An explicit `restart` or `resume` is meant to end all of them.
+        """Remember a crash or pause with `for` that lasts only as long as an earlier one does."""
+        if event.verb in ("restart", "resume"):  # These are meant to end all such faults.
             for name in affected:
                 self._overlaps.pop(("crash" if event.verb == "restart" else "pause", name), None)
+        elif event.undo_after is not None and event not in self._random_faults:
+            overlap = _Overlap(self._firing, self._world.t + event.undo_after)
+            for name in idle:
+                self._overlaps[event.verb, name].append(overlap)
 
     def _check_process_fault(
         self, action: actions.NodeAction, nodes: Sequence[str], affected: Sequence[str]
@@ -603,7 +603,7 @@ class EventExecutor:
             self._world.set_power(switch, is_on=True)
         for name in nodes:
             for firing, end in self._overlaps.pop((event.verb, name), ()):
-                if end is None or self._world.t < end:
+                if self._world.t < end:
                     firing.missed = f"the end of an earlier {event.verb} of {name} cut it short"
             match event.action:
                 case actions.Pause():

@@ -142,7 +142,8 @@ class SwarmMachine(RuleBasedStateMachine):
         """Execute and record a scenario event.
 
         If the event's command fails, the example fails with `CommandFailed` once time has advanced.
-        Pass `may_fail=True` if a fault may break the command, as the built-in rules do.
+        Pass `may_fail=True` if a fault may break the command, as the built-in rules do. A `crash`,
+        `pause`, `partition` or `link` is undone at the end; other faults need `for`.
 
         Args:
             **action: The event in scenario syntax, as in `self.do(crash="m1")`.
@@ -150,6 +151,18 @@ class SwarmMachine(RuleBasedStateMachine):
         self._has_fault |= any(name in action for name in FAULT_ACTIONS)
         with self._attach_scenario_to_failure():
             self.swarm.act(**action)
+        if "for" not in action:
+            self._remember_fault(action)
+
+    def _remember_fault(self, action: Mapping[str, Any]) -> None:
+        """Record a fault that doesn't end by itself, so that `teardown` undoes it."""
+        if "partition" in action or "link" in action:
+            self.is_partitioned = True
+        if "crash" not in action and "pause" not in action:
+            return
+        events = [record for record in self.swarm.trace if record.kind == "event"]
+        stopped = self.down if "crash" in action else self.paused
+        stopped += [name for name in events[-1].get("targets") if name not in stopped]
 
     # ── services ─────────────────────────────────────────────────────────────────────────────
 
@@ -310,7 +323,6 @@ class SwarmMachine(RuleBasedStateMachine):
         apart = data.draw(
             st.lists(st.sampled_from(nodes), min_size=1, max_size=len(nodes) // 2, unique=True)
         )
-        self.is_partitioned = True
         self.do(partition=[sorted(apart)])
 
     @precondition(lambda self: self.is_partitioned)
@@ -404,7 +416,9 @@ class SwarmMachine(RuleBasedStateMachine):
 
     def _wait_for_convergence(self) -> bool:
         since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)
-        self._expect = [{"converged": {"after": since, "within": self.settle}}]
+        # Without a service, `converged` would be undecided in the saved scenario.
+        kind = "converged" if self.swarm.get_latest_spec_versions() else "leader_elected"
+        self._expect = [{kind: {"after": since, "within": self.settle}}]
         self._not_converged = ""
         try:
             self.swarm.advance(self.settle, until="converged")

@@ -63,6 +63,7 @@ def count_done_steps(lesson: Lesson, *lines: str) -> list[int]:
         ({"ran": "echo", "status": "failure"}, "echo", "echo; false"),
         ({"ran": "echo", "status": "any"}, "false", "echo; false"),
         ({"ran": "echo", "output": "^3"}, "echo 1+2", "echo $((1+2))"),
+        ({"ran": "echo", "output": "^v2$"}, "echo v20", "echo v2"),
         ({"ran": "hostname", "node": "node2"}, "hostname", "ssh node2 hostname"),
         ({"ran": "hostname", "node": "node1"}, "ssh node2 hostname", "hostname"),
         ({"ran": "swarm init"}, "docker swarm init --help", "docker swarm init"),

@@ -107,3 +107,13 @@ def test_a_container_exposes_its_secret_after_the_agent_has_lost_its_copy():
         "expect: [exposure: {secret: key, only: m1, during: 2s..4s}]\n"
     )
     assert run.verdict == "fail"
+
+
+def test_a_spread_that_holds_only_while_a_node_is_absent_does_not_pass():
+    result = check(
+        "spread: {service: web, by: labels.rack, after: away + 10s, within: 10s}",
+        "{id: away, at: 2s, drain: [w2, w3], for: 11s}",
+        constraint="node.role==worker",
+        replicas=4,
+    )
+    assert result.verdict == "undecided"

@@ -199,3 +199,22 @@ def test_a_run_without_a_fault_ends_with_a_crash_unless_that_rule_is_removed():
     only_formation = settings(QUICK, max_examples=1, stateful_step_count=1)
     assert "crash" in failure(Fragile, only_formation)[1]
     run_state_machine_as_test(Gentle, settings=only_formation)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        {"crash": "managers"},
+        {"pause": ["m1", "m2"]},
+        {"link": {"from": "all", "to": "all", "loss": "100%"}},
+    ],
+)
+@pytest.mark.slow
+def test_the_faults_of_a_custom_rule_are_undone_at_the_end(fault):
+    machine = Small()
+    machine.form(seed=1)
+    machine.do(**fault)
+    machine.advance("30s")
+    machine.teardown()
+    assert machine.swarm.state["raft"]["leader"]
+    assert all(node["up"] for node in machine.swarm.state["nodes"].values())

@@ -118,8 +118,13 @@ def _is_required_command(command: FinishedCommand, pattern: str, required: DoneW
         and (required.node is None or required.node in _find_nodes(command, pattern))
         and required.status in ("any", "success" if command.status == 0 else "failure")
         and matches_pattern(line, pattern)
-        and (required.output is None or matches_pattern(command.output, required.output))
+        and (required.output is None or _matches_output(command.output, required.output))
     )
+
+
+def _matches_output(output: str, pattern: str) -> bool:
+    """Return True if a pattern is found; as in grep, `$` matches before the final newline."""
+    return matches_pattern(output, pattern) or matches_pattern(output.removesuffix("\n"), pattern)
 
 
 def _find_nodes(command: FinishedCommand, pattern: str) -> set[str]:

@@ -367,18 +367,20 @@ class StateChecker(EventuallyChecker):
     def observe(self, now: Instant) -> None:
         """Observe as usual, and follow a state that dates from before the event."""
         after, start = self.check.after, self.start
-        if isinstance(after, AfterEvent) and not after.delay:
-            if start is None:
+        # With a delay but no deadline, the expectation asks only about the state at that time.
+        if isinstance(after, AfterEvent) and (not after.delay or self.check.within is not None):
+            if start is None or now < start:
                 self._held_before_event = self.is_in_state()
             elif self.verdict == "pass" and self.at == start:
-                self._review_immediate_pass(after.id, now)
+                self._review_immediate_pass(after, now)
         super().observe(now)
         if now == start or self.verdict is None:
             self._events_at_start = self.view.action_results.event_count
 
-    def _review_immediate_pass(self, event: str, now: Instant) -> None:
+    def _review_immediate_pass(self, after: AfterEvent, now: Instant) -> None:
         results = self.view.action_results
-        if results.is_command_in_flight(event, now) and self.evaluate(now, now) is None:
+        is_in_flight = not after.delay and results.is_command_in_flight(after.id, now)
+        if is_in_flight and self.evaluate(now, now) is None:
             self.verdict = self.at = self.measured = self.margin = self._ended_at = None
             self.reported = False
         elif not self._held_before_event or self.is_late(now):
@@ -396,8 +398,8 @@ class StateChecker(EventuallyChecker):
         if self._ended_at is None:
             return ""
         return (
-            f"this was true only until the event took effect, at {seconds(self._ended_at)}; "
-            "`converged` measures a recovery"
+            f"this was true before the check began, but only until {seconds(self._ended_at)}; "
+            "`converged` measures a recovery, and `during` checks a period"
         )
 
 

@@ -53,7 +53,7 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         yield from _check_other_writers(context, profile, effect)
     if is_deploy and (weakness := _check_shared_directory(context, profile)):
         yield weakness
-    elif storage.is_exclusive and is_deploy and effect.peak_tasks > profile.tasks == 1:
+    elif is_deploy and effect.peak_tasks > profile.tasks == 1 and _may_share_files(profile):
         yield Weakness(
             "two-writers",
             f"a deploy runs two tasks of {name} at once, which can damage its data",
@@ -61,6 +61,14 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
             UPDATE_KEY,
             expectation={"always": f"services['{name}'].healthy <= 1"},
         )
+
+
+def _may_share_files(profile: Profile) -> bool:
+    """Return True if two tasks of a service can open files that only one of them may use."""
+    directories = profile.storage.data.persistent
+    is_local = bool(directories) and all(entry.location.scope == "node" for entry in directories)
+    is_separated = is_local and get_max_tasks_per_node(profile.spec) == 1
+    return profile.storage.is_exclusive and not is_separated
 
 
 def _report_missing_volume(profile: Profile) -> Weakness:

@@ -53,6 +53,7 @@ steps:
     command: sim crash node3; curl node1:8080; curl node1:8080
     done_when:
       ran: curl .*:8080\b
+      output: curl. \((7|28)\)
       status: any
       cluster: "!nodes.node3.up"
     explanation: >-

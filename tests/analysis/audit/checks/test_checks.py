@@ -147,6 +147,16 @@ def test_a_database_is_not_pinned_with_start_first(tmp_path):
     assert report.changes.override["db"]["deploy"]["update_config"] == {"order": "stop-first"}
 
 
+@pytest.mark.slow
+def test_tasks_that_never_share_a_node_do_not_share_a_local_volume(tmp_path):
+    db = worker(replicas=1, update_config=CAREFUL, placement={"max_replicas_per_node": 1})
+    db |= {"image": "mysql:8", "volumes": ["data:/var/lib/mysql"]}
+    findings = found(audited(tmp_path, {"db": db}, cluster=SMALL))
+    assert [entry for entry in findings if entry[0] == "data"] == [
+        ("data", "data-left-behind", "db")
+    ]
+
+
 def test_replicas_of_a_database_on_shared_storage_are_two_writers(tmp_path):
     db = worker(replicas=2) | {"image": "mysql:8", "volumes": ["/mnt/nfs/db:/var/lib/mysql"]}
     report = audited(tmp_path, {"db": db}, cluster=SMALL)
