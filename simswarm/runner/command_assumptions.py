@@ -6,14 +6,18 @@ from collections.abc import Iterator, Sequence
 from typing import Literal
 
 from simswarm.runner.premises import UnmetPremise
-from simswarm.runner.results.assumptions import find_image_entries, format_image_key
+from simswarm.runner.results.assumptions import (
+    find_image_entries,
+    format_image_key,
+    list_image_settings,
+)
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import FlowState
 from simswarm.scenario.assumptions import COMMANDS, OPEN_PORT, SHELLS_EXIT, Assumption
-from simswarm.scenario.model import Expectation, Scenario, actions
+from simswarm.scenario.model import Expectation, Scenario
 from simswarm.swarm.base.time import Instant
 from simswarm.worlds.sim.machine.containers import Container
-from simswarm.worlds.sim.machine.images import Images, find_matching_image_name
+from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
 
 
@@ -115,13 +119,8 @@ def _is_copied(container: Container, scenario: Scenario) -> bool:
 
 
 def _is_listening_stated(image: str, scenario: Scenario) -> bool:
-    listen_times = [scenario.image(image).listen]
-    for event in scenario.events:
-        if isinstance(event.action, actions.ChangeImages | actions.Push):
-            changes = event.action.images
-            if change := changes.get(find_matching_image_name(image, changes)):
-                listen_times.append(change.listen)
-    return any(time not in (None, "never") for time in listen_times)
+    settings = list_image_settings(image, scenario)
+    return any(entry.listen not in (None, "never") for entry in settings)
 
 
 def _depends_on_flow(expectation: Expectation, flow: FlowState) -> bool:

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.runner.premises import UnmetPremise
-from simswarm.runner.results.assumptions import depends_on_tasks
+from simswarm.runner.results.assumptions import depends_on_tasks, list_image_settings
 from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.assumptions import HEALTH_CHECK, Assumption
 from simswarm.scenario.constant_checks import extract_check_script
-from simswarm.scenario.model import Scenario, actions
-from simswarm.worlds.sim.machine.images import find_matching_image_name
+from simswarm.scenario.model import Scenario
 from simswarm.worlds.sim.machine.shell import Shell, health_check_passes
 
 
@@ -67,10 +66,4 @@ def _is_placeholder(check: UsedCheck, scenario: Scenario) -> bool:
     application = scenario.applications.get(check.service)
     if application is not None and "unhealthy" in application.needs.values():
         return True
-    for event in scenario.events:
-        if isinstance(event.action, actions.ChangeImages | actions.Push):
-            changes = event.action.images
-            change = changes.get(find_matching_image_name(check.image, changes))
-            if change is not None and change.healthy is not None:
-                return True
-    return scenario.image(check.image).healthy is not None
+    return any(entry.healthy is not None for entry in list_image_settings(check.image, scenario))

@@ -378,6 +378,7 @@ class StateChecker(EventuallyChecker):
             self._events_at_start = self.view.action_results.event_count
 
     def _review_immediate_pass(self, after: AfterEvent, now: Instant) -> None:
+        """Withdraw a pass at the start of the check, or record whether its state has ended."""
         results = self.view.action_results
         is_in_flight = not after.delay and results.is_command_in_flight(after.id, now)
         if is_in_flight and self.evaluate(now, now) is None:

@@ -9,7 +9,7 @@ At the end, a verdict is replaced if a precondition of the expectation wasn't me
     requests weren't measured           undecided, if its condition or an event's counts them
     a split brain outdated the state    undecided, if it reads the managers' state at that time
     a thing that it names never existed undecided, unless it has failed
-    it had no task to check             likewise, as when it read a view that no leader updates
+    its checker doubts the pass         undecided, for example if no task was running
 
 A run can continue past its end until the requests of all windows have completed. During that time,
 checkers observe only these requests.
