@@ -37,6 +37,10 @@ class UsageError(SimswarmError):
         self.word = word
 
 
+class FlagError(UsageError):
+    """The usage error for a flag that can't be parsed, for which Docker's CLI exits with 125."""
+
+
 class HelpRequested(Exception):
     """Raised for `--help` or `-h`, which ends the parsing of a command line."""
 
@@ -84,10 +88,10 @@ class Flag(NamedTuple):
     help: str = ""
     """The description that `--help` prints."""
 
-    def refuse(self, value: str, reason: object) -> UsageError:
+    def refuse(self, value: str, reason: object) -> FlagError:
         """Return Docker's usage error for an invalid value of this flag."""
         name = f"-{self.shorthand}, --{self.name}" if self.shorthand else f"--{self.name}"
-        return UsageError(f'invalid argument {go_quote(value)} for "{name}" flag: {reason}', value)
+        return FlagError(f'invalid argument {go_quote(value)} for "{name}" flag: {reason}', value)
 
 
 class ListFormat(NamedTuple):
@@ -229,19 +233,19 @@ class FlagSet:
     ) -> None:
         name, equals, value = word[2:].partition("=")
         if not name or name.startswith("-"):
-            raise UsageError(f"bad flag syntax: {word}", word)
+            raise FlagError(f"bad flag syntax: {word}", word)
         flag = self.by_name.get(name)
         if name == "help":
             raise HelpRequested
         if flag is None:
-            raise UsageError(f"unknown flag: --{name}", word)
+            raise FlagError(f"unknown flag: --{name}", word)
         if not equals:
             if flag.kind == "switch":
                 value = "true"
             elif remaining:
                 value = remaining.pop(0)
             else:
-                raise UsageError(f"flag needs an argument: --{name}", word)
+                raise FlagError(f"flag needs an argument: --{name}", word)
         _add_flag_value(flag, value, flag_values)
 
     def _parse_shorthands(
@@ -254,7 +258,7 @@ class FlagSet:
             if flag is None and letter == "h":
                 raise HelpRequested
             if flag is None:
-                raise UsageError(f"unknown shorthand flag: '{letter}' in {word}", word)
+                raise FlagError(f"unknown shorthand flag: '{letter}' in {word}", word)
             if letters.startswith("="):
                 value, letters = letters[1:], ""
             elif flag.kind == "switch":
@@ -264,7 +268,7 @@ class FlagSet:
             elif remaining:
                 value = remaining.pop(0)
             else:
-                raise UsageError(f"flag needs an argument: '{letter}' in {word}", word)
+                raise FlagError(f"flag needs an argument: '{letter}' in {word}", word)
             _add_flag_value(flag, value, flag_values)
 
 

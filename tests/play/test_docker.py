@@ -32,7 +32,7 @@ def measure_last_command(script: str) -> tuple[Transcript, float]:
     ("line", "status", "message"),
     [
         ("docker servce ls", 1, "'servce' is not a docker command. Did you mean 'service'?"),
-        ("docker service ls --al", 1, "unknown flag: --al\nSee 'docker service ls --help'."),
+        ("docker service ls --al", 125, "unknown flag: --al\nSee 'docker service ls --help'."),
         ("docker service scale web", 1, "invalid scale specifier 'web'."),
         ("docker service ls", 1, "Error response from daemon: This node is not a swarm manager."),
         ("docker stack deploy -c x.yml s", 1, "open x.yml: no such file or directory"),

@@ -101,9 +101,9 @@ def test_inspect_finds_containers_and_swarm_objects_and_their_times_agree():
         ("run --network nope nginx", "network nope not found"),
     ],
 )
-def test_a_failed_command_prints_why_with_status_1(line, error):
+def test_a_failed_command_prints_why_with_dockers_status(line, error):
     status, output = get_result(f"docker {line}\n")
-    assert status == 1
+    assert status == (125 if line.startswith("run ") else 1)
     assert error in output
 
 
@@ -282,7 +282,7 @@ def test_the_number_of_containers_is_limited():
     status, output = get_result(
         f"for i in $(seq {MAX_CONTAINERS}); do docker run -d redis; done\ndocker run -d redis\n"
     )
-    assert status == 1
+    assert status == 125
     assert f"at most {MAX_CONTAINERS} containers" in output
 
 

@@ -5,14 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 
 from simswarm.docker.api.versions import get_default_api
-from simswarm.docker.client.command_table import Help
+from simswarm.docker.client.command_table import Help, Selection
 from simswarm.docker.client.commands import COMMANDS
 from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import UsageError
 from simswarm.play.limits import check_replica_refusal
 from simswarm.play.program import FAILURE, CommandError, Invocation, build_not_simulated_error
 from simswarm.play.programs.docker_daemon import require_daemon, resolve_docker_host
+from simswarm.play.programs.docker_status import get_run_failure_status, get_usage_status
 from simswarm.play.programs.local import LOCAL_COMMANDS
+from simswarm.play.programs.local.run import RUN
 from simswarm.play.programs.swarm_commands import run_swarm_command
 from simswarm.swarm.base.errors import Unsupported
 
@@ -28,7 +30,9 @@ async def docker(invocation: Invocation) -> int:
         return await _dispatch(invocation)
     except UsageError as error:
         topic = " ".join(["docker", *_find_help_topic(invocation)])
-        raise CommandError(f"{error.message}\nSee '{topic} --help'.") from None
+        raise CommandError(
+            f"{error.message}\nSee '{topic} --help'.", get_usage_status(error)
+        ) from None
     except Unsupported as error:
         check_replica_refusal(error.message)
         what = error.message.removesuffix(" yet").removesuffix(" is not supported")
@@ -48,6 +52,15 @@ async def _dispatch(invocation: Invocation) -> int:
     if isinstance(selection, Help):
         await invocation.print(selection.text)
         return 0
+    try:
+        return await _run_command(invocation, selection)
+    except CommandError as error:
+        if selection.syntax is RUN.syntax and error.status == FAILURE:
+            raise CommandError(error.message, get_run_failure_status(error.message)) from None
+        raise
+
+
+async def _run_command(invocation: Invocation, selection: Selection) -> int:
     if host := selection.host or invocation.environment.get("DOCKER_HOST"):
         invocation = replace(invocation, node=resolve_docker_host(invocation, host))
         invocation.report_target(invocation.node)

@@ -27,6 +27,7 @@ from simswarm.play.program import FAILURE, CommandError, Invocation, Question
 from simswarm.play.programs.convergence import list_awaited_services, wait_for_services
 from simswarm.play.programs.docker_daemon import require_daemon
 from simswarm.play.programs.docker_files import CommandFiles
+from simswarm.play.programs.docker_status import get_usage_status
 from simswarm.play.programs.joining import require_listening_manager
 from simswarm.play.programs.swarm_reads import run_unrecorded, stream_output
 from simswarm.scenario.loading.stacks import parse_docker_action
@@ -133,7 +134,8 @@ def _parse_command(invocation: Invocation, line: str) -> Command:
     except UsageError as error:
         if isinstance(error, DeferredUsageError):
             _require_files(invocation, error.files)
-        raise CommandError(reword_for_versions(error.message, versions)) from None
+        message = reword_for_versions(error.message, versions)
+        raise CommandError(message, get_usage_status(error)) from None
 
 
 def _is_read_only(selection: Selection) -> bool:

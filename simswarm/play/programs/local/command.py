@@ -12,6 +12,7 @@ from simswarm.docker.client.command import Syntax
 from simswarm.docker.errors import FROM_DAEMON, format_template_error
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments, UsageError
 from simswarm.play.program import CommandError, Invocation, build_not_simulated_error
+from simswarm.play.programs.docker_status import get_usage_status
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.gotemplate import BadTemplate
 
@@ -42,7 +43,7 @@ class LocalCommand:
         except BadTemplate as error:
             raise CommandError(format_template_error(error)) from None
         except UsageError as error:
-            raise CommandError(error.message) from None
+            raise CommandError(error.message, get_usage_status(error)) from None
 
 
 def define_command(
