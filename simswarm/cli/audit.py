@@ -332,12 +332,9 @@ def _compute_stack_hash(
     env_files: Sequence[Path] | None,
 ) -> str:
     """Return a short hash that distinguishes this stack from others with the same file name."""
-    from simswarm.analysis.audit.inputs.override_header import is_override_file
     from simswarm.runner.journal import compute_short_id
 
-    # Ignore audit's override files, so that the fixed stack replaces the earlier findings.
-    own = [file for file in files if not is_override_file(file)]
-    paths = [identify_file(file, out) for file in (*own, on, *(env_files or ())) if file]
+    paths = [identify_file(file, out) for file in (*files, on, *(env_files or ())) if file]
     return compute_short_id({"files": paths, "variables": redact_secret_options(None, env)[1]})
 
 

@@ -17,6 +17,7 @@ from simswarm.cli.variables import (
     ENV_FILE,
     build_variable_overrides,
     parse_variable_options,
+    warn_of_unused_variables,
 )
 
 if TYPE_CHECKING:
@@ -27,6 +28,10 @@ MAX_TASKS_SHOWN = 12
 _AVAILABILITY_NOTE = (
     "available means healthy and listening; containers are assumed to listen 2 s after they start "
     "(set images.IMAGE.listen in --on SCENARIO to change this)"
+)
+_DEPENDS_ON_NODES = (
+    "depends on your nodes: its tasks may run only where the new constraints match, and none "
+    "runs if no node matches"
 )
 
 OLD = Annotated[
@@ -121,6 +126,8 @@ def plan(
             client=client,
             progress=progress,
         )
+    warn_of_unused_variables("--env", env, stack_plan.unused_variables)
+    warn_of_unused_variables("--old-env", old_env, stack_plan.unused_old_variables)
     print_result(asdict(stack_plan), lambda: _print_plan(stack_plan))
     raise typer.Exit(FAILED if stack_plan.failed or stack_plan.unsettled else OK)
 
@@ -137,7 +144,13 @@ def _print_plan(stack_plan: StackPlan) -> None:
     for service in stack_plan.services:
         if stack_plan.failed and _is_service_unchanged(service):
             continue  # the deploy didn't get as far as this
-        print_text(f"  {service.name:<{width}}  {_summarize_service(service)}")
+        summary = _summarize_service(service)
+        if service.depends_on_nodes and not _is_service_unchanged(service):
+            print_text(f"  {service.name:<{width}}  {_DEPENDS_ON_NODES}")
+            if service.restarts or service.replaced:
+                print_text(f"  {'':<{width}}  on the assumed nodes: {summary}")
+        else:
+            print_text(f"  {service.name:<{width}}  {summary}")
         if service.restarts and service.what != "unchanged":
             print_text(f"  {'':<{width}}  {_format_restart_order(service)}")
     for warning in stack_plan.data_left_behind:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import warn
 
 ENV = Annotated[
     list[str] | None,
@@ -77,6 +78,15 @@ def build_variable_overrides(
             raise InvalidUsage(f"--env {name}: not set in the environment; use {name}=VALUE")
         values[name] = FlagValue(value if equals else os.environ[name], "--env", name)
     return {f'env["{name}"]': flag_value for name, flag_value in values.items()}
+
+
+def warn_of_unused_variables(
+    option: str, assignments: Sequence[str] | None, unused: Collection[str]
+) -> None:
+    """Warn about each variable that `option` sets and that is in `unused`, as after a typo."""
+    for name in dict.fromkeys(word.partition("=")[0] for word in assignments or ()):
+        if name in unused:
+            warn(f"warning: {option} {name} has no effect: the stack doesn't use this variable")
 
 
 def redact_secret_options(

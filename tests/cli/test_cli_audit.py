@@ -72,7 +72,7 @@ def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
         assert simswarm.run(finding["scenario"]).verdict == "fail"
     _, again = answer(capsys, "audit", "shop.yml,fixes.yml")
     assert len(again["findings"]) < len(said["findings"])
-    assert not Path(said["findings"][0]["scenario"]).exists()
+    assert all(Path(finding["scenario"]).exists() for finding in said["findings"])
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
 from simswarm.analysis.audit.checks.route_labels import describe_router_conflicts
 from simswarm.analysis.audit.experiments.kinds import (
+    Crash,
     Experiment,
     Patch,
     Release,
@@ -123,15 +124,26 @@ def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:
     by_reason: dict[str, list[str]] = {}
     retry = ""
     for experiment, observation in results.observations.items():
-        if observation.incomplete_reason:
-            by_reason.setdefault(observation.incomplete_reason, []).append(
-                describe_experiment(experiment)
-            )
+        if reason := observation.incomplete_reason:
+            if isinstance(experiment, Crash) and not observation.has_begun:
+                if _is_failed_start_reported(results, observation):
+                    continue  # Each node has also failed with the seed of the baseline.
+                reason = f"the first deploy failed with seed {observation.seed}: {reason}"
+            by_reason.setdefault(reason, []).append(describe_experiment(experiment))
         elif isinstance(experiment, Patch) and experiment.restarted:
             retry = f"; the other services' results are for {describe_experiment(experiment)}"
     for incomplete_reason, names in by_reason.items():
         note = retry if describe_experiment(Patch()) in names else ""
         yield f"{', '.join(dict.fromkeys(names))}: {incomplete_reason}{note}"
+
+
+def _is_failed_start_reported(results: StackResults, observation: Observation) -> bool:
+    """Return True if `no-room` findings cover all services that have kept a stack from starting."""
+    short = {name: effect for name, effect in observation.services.items() if effect.shortage}
+    is_covered = all(
+        effect.pending and ("no-room", name) in results.findings for name, effect in short.items()
+    )
+    return observation.is_conclusive and bool(short) and is_covered
 
 
 def _describe_suspicious_results(results: StackResults) -> Iterator[str]:

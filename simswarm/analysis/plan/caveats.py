@@ -1,4 +1,4 @@
-"""Names the risks to a service's data that the simulation of a deploy doesn't decide."""
+"""Names what the simulation of a deploy doesn't decide, such as risks to a service's data."""
 
 from __future__ import annotations
 
@@ -9,9 +9,23 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import list_services_deployed_by_events
 from simswarm.swarm.model.constraints import parse
-from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.model.specs import Global, GlobalJob, ServiceSpec
 
 _AUDIT = "simswarm audit NEW --against OLD"
+
+
+def find_node_dependent_services(scenario: Scenario) -> Iterator[str]:
+    """Yield the services whose change of constraints has an effect that depends on the nodes.
+
+    Assumed nodes are made to satisfy every constraint, even a mistyped one. Removing a constraint
+    moves no task, but a global service may then start on more nodes.
+    """
+    deployed = {spec.name: spec.task.placement.constraints for spec in scenario.services}
+    for spec in list_services_deployed_by_events(scenario):
+        old = set(parse(deployed.get(spec.name, ())))
+        new = set(parse(spec.task.placement.constraints))
+        if new - old or (old - new and isinstance(spec.mode, Global | GlobalJob)):
+            yield spec.name
 
 
 def list_caveats(scenario: Scenario, *, is_cluster_known: bool) -> Iterator[str]:

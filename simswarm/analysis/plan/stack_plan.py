@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from simswarm.analysis.plan.caveats import list_caveats
+from simswarm.analysis.plan.caveats import find_node_dependent_services, list_caveats
 from simswarm.analysis.plan.names import prefix_object_names
 from simswarm.analysis.surroundings import (
     adapt_constraint,
@@ -95,6 +95,10 @@ class ServicePlan:
     update: str = ""
     """The last status message of the service's update; empty if there was no update."""
     is_job: bool = False
+    depends_on_nodes: bool = False
+    """True if the cluster is assumed, and the real nodes decide the effect of a change to the
+    service's constraints. The other fields then describe only the assumed cluster.
+    """
 
 
 @dataclass(frozen=True)
@@ -119,6 +123,10 @@ class StackPlan:
     """The other assumptions, such as the number and size of nodes: `cluster.workers=7 (…)`."""
     caveats: tuple[str, ...] = ()
     """The risks to data that the simulation doesn't decide, such as an incompatible version."""
+    unused_variables: tuple[str, ...] = ()
+    """The names in `env` that neither stack uses."""
+    unused_old_variables: tuple[str, ...] = ()
+    """The names in `old_env` that the old stack doesn't use."""
 
 
 def plan_change(
@@ -177,9 +185,11 @@ def plan_change(
         runner, start, [*first.services, *list_services_deployed_by_events(both)]
     )
     shape = f"{plural(both.cluster.managers, 'manager')}, {plural(both.cluster.workers, 'worker')}"
+    uncertain = () if _is_cluster_known(on) else list(find_node_dependent_services(both))
     for service in services:
         if service.name in left and not prune:
             service.what = "left"
+        service.depends_on_nodes = service.name in uncertain
     took = max((service.took for service in services), default=0.0)
     failed = "; ".join(runner.simulation.view.action_results.not_deployed.values())
     return StackPlan(
@@ -194,7 +204,13 @@ def plan_change(
         assumed_labels=() if _is_cluster_known(on) else _describe_node_labels(both),
         assumed_settings=_list_assumptions(both, on),
         caveats=tuple(list_caveats(both, is_cluster_known=_is_cluster_known(on))),
+        unused_variables=_list_unused_variables(env, stacks),
+        unused_old_variables=_list_unused_variables(old_env, stacks[:1]),
     )
+
+
+def _list_unused_variables(names: Iterable[str], stacks: Sequence[Stack]) -> tuple[str, ...]:
+    return tuple(name for name in names if all(name not in stack.variables for stack in stacks))
 
 
 def _run_until_converged(runner: ScenarioRunner, progress: Progress | None) -> str:

@@ -59,7 +59,6 @@ def _identify_data_causes(profile: Profile) -> Iterator[Cause]:
     if storage.is_volume_missing and not storage.has_data_mount:
         yield from (Cause("data-in-container"), Cause("data-on-node"))
         return
-    may_move = profile.is_replicated and len(profile.nodes) > 1
     for directory in storage.data.directories:
         # The program's own directory is the same data, wherever a version puts it.
         subject = "the data directory" if directory.is_exact else directory.path
@@ -67,7 +66,7 @@ def _identify_data_causes(profile: Profile) -> Iterator[Cause]:
         scope = "container" if is_renamed else directory.location.scope
         if scope == "container":
             yield Cause("data-in-container", subject)
-        if scope == "container" or (scope == "node" and may_move):
+        if scope == "container" or (scope == "node" and profile.may_move):
             yield Cause("data-on-node", subject)
 
 

@@ -47,6 +47,8 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         yield _report_doubled_up_replicas(context, profile)
     elif effect.has_lost_data and storage.local and not is_always_lost:
         yield _report_data_loss(context, profile)
+    elif context.experiment == Patch() and (weakness := _check_first_start(context, profile)):
+        yield weakness  # This experiment begins like the baseline, which yields no findings.
     if isinstance(context.experiment, Partition) and name in effect.rivals:
         yield _report_isolated_writer(context, profile)
     if isinstance(context.experiment, Crash | Patch):
@@ -196,6 +198,24 @@ def _report_doubled_up_replicas(context: Context, profile: Profile) -> Weakness:
     )
 
 
+def _check_first_start(context: Context, profile: Profile) -> Weakness | None:
+    """Return a weakness if a task is away from its existing data even before any fault."""
+    setup, name = context.setup, profile.name
+    data_nodes = setup.find_data_nodes(profile)
+    if not data_nodes or setup.baseline is None:
+        return None
+    nodes = setup.get_baseline_nodes(name)
+    if set(nodes) <= set(data_nodes):
+        return None
+    return Weakness(
+        "data-left-behind",
+        f"{name} starts on {nodes[0]} without its data, which is on {', '.join(data_nodes)}",
+        "its constraints allow other nodes, and Swarm doesn't consider where the data is",
+        ("volumes",),
+        expectation={"data_kept": {"service": name}},
+    )
+
+
 def _report_data_loss(context: Context, profile: Profile) -> Weakness:
     name, data = profile.name, profile.storage.local
     assumptions: tuple[str, ...] = ()
@@ -208,6 +228,8 @@ def _report_data_loss(context: Context, profile: Profile) -> Weakness:
             _RESCHEDULING_CAUSE,
         )
         assumptions = list_node_assumptions(context, profile)
+        if profile.absent_nodes and len(profile.nodes) <= profile.tasks:
+            assumptions = (f"{' or '.join(profile.absent_nodes)} becomes available again",)
         if any(location.kind == "directory" for location in data):
             assumptions += ("the directory is not on shared storage (audit.shared)",)
     expectation = expect_data_kept(context.setup, context.experiment, name)

@@ -18,6 +18,7 @@ from simswarm.analysis.audit.checks.releases import check_broken_release, check_
 from simswarm.analysis.audit.checks.restarts import check_task_exit
 from simswarm.analysis.audit.checks.startup import (
     check_eligible_nodes,
+    check_first_deploy,
     check_slow_release,
     check_startup,
 )
@@ -50,6 +51,8 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
             yield experiment.service, experiment.weakness
         return
     if not observation.has_begun and experiment != Baseline():
+        if isinstance(experiment, Crash) and observation.is_conclusive:
+            yield from check_first_deploy(context)
         return
     if isinstance(experiment, Crash) and observation.is_conclusive and not observation.leader:
         yield None, report_no_leader(context, experiment)

@@ -55,7 +55,7 @@ def warn_of_more_room(profile: Profile) -> str:
     """Return the risk of adding capacity as a suffix for advice, or "" if there is none."""
     # A pin doesn't keep an unnamed volume.
     has_local_data = bool(set(profile.storage.local) - set(profile.storage.unnamed))
-    if has_local_data and profile.is_replicated and len(profile.nodes) > 1:
+    if has_local_data and profile.may_move:
         return (
             f"; but first pin {profile.name} to where its data is, because with more room, a task "
             "can start on another node without that data"

@@ -62,8 +62,10 @@ def list_shutdown_probes(setup: Setup) -> Iterator[Probe]:
 def _find_slow_stop(setup: Setup, profile: Profile, grace: Duration) -> _SlowStop | None:
     container = profile.spec.task.container
     image = setup.audit_input.scenario.behaviour(profile.spec)
+    # Only a period above the default shows that the user has allowed for a slow stop.
+    is_extended = grace > STOP_GRACE
     if image.sigterm == "ignore":
-        if container.stop_grace is not None or container.stop_signal:
+        if is_extended or container.stop_signal:
             return None
         return _SlowStop({}, "its program ignores SIGTERM", None)
     needed = get_duration_upper_bound(build_simulated_image(image).stop)
@@ -72,11 +74,12 @@ def _find_slow_stop(setup: Setup, profile: Profile, grace: Duration) -> _SlowSto
         sufficient = (needed // SECOND + 10) * SECOND
         return _SlowStop({"stop": format_duration(needed)}, cause, sufficient)
     is_declared = "stop" in image.model_fields_set or image.sigterm == "drop"
-    if is_declared or container.stop_grace is not None or not is_queue_worker(container):
+    if is_declared or is_extended or not is_queue_worker(container):
         return None
+    problem = "isn't set" if container.stop_grace is None else "is too short"
     return _SlowStop(
         {"stop": format_duration(_JOB_TIME)},
-        "a queue worker finishes its job before it exits, but stop_grace_period isn't set",
+        f"a queue worker finishes its job before it exits, but stop_grace_period {problem}",
         2 * _JOB_TIME,
         (f"a job can take {format_seconds(_JOB_TIME / SECOND)} (images.IMAGE.stop)",),
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness, format_seconds
@@ -13,6 +15,7 @@ from simswarm.swarm.model.constraints import satisfies
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 
 NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
+ROOM_TAKEN = "other tasks can take its room first"
 
 
 def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
@@ -48,6 +51,22 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
     return Weakness(
         "never-starts", message, _name_unmet_constraints(context, profile), CONSTRAINTS_KEY
     )
+
+
+def check_first_deploy(context: Context) -> Iterator[tuple[str, Weakness]]:
+    """Yield each service that finds no room with this seed, although it did in the baseline."""
+    observation = context.observation
+    for name, effect in observation.services.items():
+        spec = context.setup.profiles[name].spec
+        if effect.pending and context.setup.audit_input.has_known_capacity(spec):
+            weakness = Weakness(
+                "no-room",
+                f"the first deploy can leave {name} without a node (seed {observation.seed})",
+                f"{ROOM_TAKEN}: {effect.pending}",
+                ("deploy", "resources"),
+                subjects=("the first deploy",),
+            )
+            yield name, weakness
 
 
 def _name_unmet_constraints(context: Context, profile: Profile) -> str:

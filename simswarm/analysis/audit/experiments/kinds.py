@@ -66,7 +66,8 @@ class Release:
     service: str
     kind: Literal["good", "broken", "slow", "relocated"]
     """`relocated` is a good release in which the scheduler has to choose other nodes. It shows what
-    can happen to local data, whichever node the scheduler happens to prefer.
+    can happen to local data, whichever node the scheduler happens to prefer. Temporary obstacles
+    don't pin a task, so absent nodes are back, and unrelated services take up no room.
     """
     listen: Duration | None = None
     """The start-up time of the new image, or None to keep that of the old image."""

@@ -50,7 +50,8 @@ def list_experiments(setup: Setup) -> list[Experiment]:
         if name in setup.audit_input.missing.unchecked_services:
             continue
         experiments += [Release(name, "broken"), Release(name, "good")]
-        if profile.storage.local and profile.tasks < len(profile.nodes):
+        has_spare_node = profile.tasks < len(profile.nodes) + len(profile.absent_nodes)
+        if profile.storage.local and profile.is_replicated and has_spare_node:
             experiments.append(Release(name, "relocated"))
         if profile.has_health_check:
             usual = QUICK_SLOW_START if profile.starts_quickly else SLOW_START

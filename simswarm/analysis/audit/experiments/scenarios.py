@@ -106,7 +106,7 @@ def select_services(setup: Setup, experiment: Experiment) -> frozenset[str]:
             return frozenset(name for own in names for name in interactions.find_involved(own))
         case Partition(service) if setup.profiles[service].tasks > 1:
             return frozenset(setup.profiles)  # The tasks must be placed as in the baseline.
-        case Partition(service) | TaskExit(service):
+        case Partition(service) | TaskExit(service) | Release(service, "relocated"):
             return interactions.find_involved(service)
         case Release(service):
             is_limited = setup.audit_input.has_known_capacity(setup.profiles[service].spec)
@@ -137,13 +137,16 @@ def build_scenario(setup: Setup, experiment: Experiment) -> Json:
         flow, on_route = experiment.flow, experiment.applications
     if isinstance(experiment, MemoryTest):
         experiment = experiment.fault
+    node_states = setup.audit_input.node_states
+    if isinstance(experiment, Release) and experiment.kind == "relocated":
+        node_states = ()
     parts = {
         "seed": experiment.seed if isinstance(experiment, Crash) else 1,
         "begin": "converged",
         "images": images,
         "applications": _build_route_applications(setup, running, on_route),
         "traffic": [flow] if flow else [],
-        "events": [*setup.audit_input.node_states, *build_events(setup, experiment)],
+        "events": [*node_states, *build_events(setup, experiment)],
         "audit": {"shared": list(shared)} if (shared := audit_input.settings.shared) else None,
     }
     # An empty `cluster` stays, because without the key the loader would enlarge the cluster.

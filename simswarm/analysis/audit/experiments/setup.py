@@ -37,6 +37,22 @@ class Setup:
         assert self.baseline is not None
         return self.baseline.services[service].nodes
 
+    def find_data_nodes(self, profile: Profile) -> list[str]:
+        """Return the eligible nodes that have a single task's data according to `cluster.existing`.
+
+        A task that runs in the real swarm has its data where it runs, so the result is then empty.
+        """
+        if (
+            profile.tasks != 1
+            or not profile.may_move
+            or profile.name in self.audit_input.task_hosts
+        ):
+            return []
+        volumes = self.audit_input.scenario.cluster.existing.volumes
+        known = [volumes[data.name] for data in profile.storage.local if data.name in volumes]
+        eligible = (*profile.nodes, *profile.absent_nodes)
+        return [node for node in eligible if known and all(node in nodes for nodes in known)]
+
     @property
     def first_event_time(self) -> Duration:
         """The time of an experiment's first event.

@@ -20,12 +20,16 @@ from simswarm.swarm.model.image_names import repository
 _RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")
 
 
-def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
+def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposal:
     """Return the pin that keeps a service with its data, or advice if it has no pin."""
+    data_nodes = setup.find_data_nodes(profile)
     if pin is not None:
+        node = "the node that runs the task now (docker service ps)"
+        if len(data_nodes) == 1:
+            node = f"{data_nodes[0]}, which has the data"
         description = (
-            "label only the node that runs the task now (docker service ps), and pin the service "
-            "to that label; on any other node it starts empty"
+            f"label only {node}, and pin the service to that label; "
+            "on any other node it starts empty"
         )
         if len(pin.services) > 1:
             description = (
@@ -54,6 +58,10 @@ def propose_data_fix(profile: Profile, pin: Pin | None) -> Proposal:
         return Proposal(
             "set hostname to the name that its container has now (docker exec CONTAINER hostname), "
             f"and keep the volume {where}; under any other name it starts empty once more"
+        )
+    if data_nodes and set(data_nodes) <= set(profile.absent_nodes):
+        return Proposal(
+            f"make {data_nodes[0]}, which has the data, available again, and pin the service to it"
         )
     if profile.tasks == 1 and profile.may_run_once:
         return Proposal(f"{IF_SERVER}: pin it to the node that has its data (docker service ps)")
@@ -93,6 +101,8 @@ def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterato
     taken: list[str] = []
     for group in groups:
         nodes = [node for node in setup.nodes if all(node in member.nodes for member in group)]
+        if data_nodes := setup.find_data_nodes(group[0]):
+            nodes = [node for node in nodes if node in data_nodes]
         if not nodes or not _can_pin_together(group, services_losing_data):
             continue
         assert setup.baseline is not None

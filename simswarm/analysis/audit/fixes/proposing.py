@@ -13,6 +13,7 @@ from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
+from simswarm.analysis.audit.checks.startup import ROOM_TAKEN
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -33,6 +34,7 @@ from simswarm.analysis.audit.fixes.safety import (
 )
 from simswarm.analysis.audit.inputs.mount_mistakes import advise_on_one_letter_volume
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import format_duration
@@ -94,9 +96,8 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
             advice = "use three managers, or five, with no majority in any one zone or rack"
             return advice + _warn_of_unpinning(setup)
         case "no-room", _:
-            options = [text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause]
-            advice = ", or ".join(["add an eligible node", *options])
-            return advice + warn_of_more_room(setup.profiles[finding.service or ""])
+            profile = setup.profiles[finding.service or ""]
+            return _advise_on_room(finding, profile) + warn_of_more_room(profile)
         case "never-starts", _:
             profile = setup.profiles[finding.service or ""]
             return (
@@ -107,6 +108,25 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
         case "update-stuck", _:
             return advise_on_stuck_update(setup.profiles[finding.service or ""])
     return _ADVICE.get(finding.check)
+
+
+def _advise_on_room(finding: Finding, profile: Profile) -> str:
+    """Return the ways to make room for a service's tasks."""
+    if finding.cause.startswith(ROOM_TAKEN):
+        return "keep other services off its nodes with constraints, or make room there for all"
+    crash = finding.experiment if isinstance(finding.experiment, Crash) else None
+    # The scheduler names only the first obstacle on each node, which may hide a limit per node.
+    nodes = len(set(profile.nodes) - set(crash.nodes if crash else ()))
+    limits = []
+    if 0 < profile.spec.task.placement.max_replicas * nodes < profile.tasks:
+        limits.append("max replicas per node")
+    if host_ports(profile.spec) and nodes < profile.tasks:
+        limits.append("host-mode port")
+    options = [
+        text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause or reason in limits
+    ]
+    changes = (" and also " if limits else ", or ").join(options)
+    return f"add an eligible node, or {changes}" if changes else "add an eligible node"
 
 
 def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:
@@ -170,13 +190,13 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
         case "out-of-memory":
             return Proposal(advise_on_memory(setup, profile))
         case "data-left-behind" if (reader := _find_reader_probe(finding)) is not None:
-            return Proposal(_advise_reader_with_own_data(profile, reader))
+            return Proposal(_advise_reader_with_own_data(setup, profile, reader))
         case "data-left-behind" if (
             profile.storage.data.is_in_memory and profile.storage.data.mounted
         ):
             return Proposal("turn persistence on, or remove state: volume if it is a cache")
         case "data-left-behind":
-            return propose_data_fix(profile, pin)
+            return propose_data_fix(setup, profile, pin)
         case "broken-release" | "deploy-loses-requests":
             return propose_release_fix(setup, profile, is_broken=finding.check == "broken-release")
         case "two-writers" if isinstance(finding.experiment, Partition):
@@ -215,13 +235,13 @@ def _find_reader_probe(finding: Finding) -> Probe | None:
     return next((item for item in experiments if isinstance(item, Probe)), None)
 
 
-def _advise_reader_with_own_data(profile: Profile, probe: Probe) -> str:
+def _advise_reader_with_own_data(setup: Setup, profile: Profile, probe: Probe) -> str:
     """Return advice for a service that can lose both its own data and the data that it reads."""
     advice = f"{probe.fix_description}; on other nodes, {probe.weakness.message}"
     storage = profile.storage
     if storage.is_volume_missing or storage.unnamed or storage.lacks_hostname or profile.tasks > 1:
         # The constraints alone don't keep its own data.
-        return f"{propose_data_fix(profile, None).description}; also {advice}"
+        return f"{propose_data_fix(setup, profile, None).description}; also {advice}"
     return advice
 
 

@@ -36,7 +36,8 @@ def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
     if not storage.local or not profile.is_replicated:
         return True
     is_certain = setup.audit_input.has_known_nodes(profile.spec) or len(setup.nodes) == 1
-    return len(profile.nodes) == 1 and (is_certain or profile.is_pinned_by_name)
+    has_one_node = len(profile.nodes) == 1 and not profile.may_move
+    return has_one_node and (is_certain or profile.is_pinned_by_name)
 
 
 def is_restart_triggering_key(path: tuple[str, ...]) -> bool:

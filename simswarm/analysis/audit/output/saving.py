@@ -1,7 +1,7 @@
 """Saves the files that an audit generates, with a checksum to detect later edits by the user.
 
-Every file ends with a checksum of its name and content. An audit replaces or deletes a file only
-if that checksum is still correct, so it never discards what a user has written, edited or copied.
+Every file ends with a checksum of its name and content. An audit replaces a file only if
+that checksum is still correct, so it never discards what a user has written, edited or copied.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from simswarm.files.userfiles import (
     make_subfolder,
     protecting_inputs,
     real_path,
-    remove_file,
     write_file,
 )
 from simswarm.scenario.text.files import UnreadableFileError, read_text_file
@@ -69,31 +68,41 @@ def suggest_override_name(stacks: Sequence[StackOrigin]) -> str:
 
 
 def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:
-    """Write the scenario that reproduces each finding, and delete stale scenario files.
+    """Write the scenario that reproduces each finding, and keep those of earlier audits.
 
     Args:
         scenarios: The texts by file name.
         folder: The stack's directory.
 
     Returns:
-        The directory that was used: `folder`, with a number appended if the user has edited one
-        of these scenarios there.
+        The directory that was used: `folder`, with a number appended if it has the scenarios of
+        an audit with other results, or if the user has edited one of these scenarios there.
 
     Raises:
         OSError: a file can't be written.
     """
+    if not scenarios:
+        return folder
     first_name, numbers = folder.name, count(2)
-    while any(_is_user_edited_file(folder / name) for name in scenarios):
+    while _has_other_scenarios(folder, scenarios):
         folder = folder.with_name(f"{first_name}-{next(numbers)}")
-    if scenarios or os.path.isdir(folder):
-        make_subfolder(folder.parent, folder.name)
-        for path in folder.glob("*.yaml"):
-            is_stale = path.name not in scenarios and path.is_file() and not path.is_symlink()
-            if is_stale and not _is_user_edited_file(path):
-                remove_file(path)
+    make_subfolder(folder.parent, folder.name)
     for name, text in scenarios.items():
         save_generated_file(folder / name, text)
     return folder
+
+
+def _has_other_scenarios(folder: Path, scenarios: Mapping[str, str]) -> bool:
+    """Return True if saving would change a file, or mix the findings of two audits."""
+    for path in filter(os.path.isfile, folder.glob("*.yaml")):
+        is_generated = not _is_user_edited_file(path)
+        if path.name in scenarios:
+            text = _add_checksum(path.name, scenarios[path.name])
+            if not is_generated or read_generated_file(real_path(path)) != text:
+                return True
+        elif is_generated:
+            return True
+    return False
 
 
 def read_generated_file(path: Path) -> str:

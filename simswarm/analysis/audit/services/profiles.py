@@ -45,6 +45,8 @@ class Profile:
     spec: ServiceSpec
     nodes: tuple[str, ...]
     """The available nodes that satisfy the service's placement constraints."""
+    absent_nodes: tuple[str, ...]
+    """The nodes that satisfy them too, but are drained, paused or down for now."""
     route: Route | None
     is_tool: bool
     storage: Storage
@@ -80,6 +82,11 @@ class Profile:
     def is_global_without_nodes(self) -> bool:
         """True for a global service with no eligible node. Swarm then creates no pending task."""
         return not self.is_replicated and not self.nodes
+
+    @property
+    def may_move(self) -> bool:
+        """True if a task can be replaced on another node, now or once an absent node is back."""
+        return self.is_replicated and len(self.nodes) + len(self.absent_nodes) > 1
 
     @property
     def is_pinned_by_name(self) -> bool:
@@ -149,7 +156,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     scenario, services = audit_input.scenario, Services(audit_input.scenario)
     routes, quorums = find_routes(audit_input, services), find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
-    nodes = [node for node in build_scheduler_nodes(scenario.cluster) if node.name not in absent]
+    nodes = list(build_scheduler_nodes(scenario.cluster))
     by_name = {}
     for service in services:
         spec, route = service.spec, routes.get(service.name)
@@ -169,9 +176,11 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         entry = route and next(
             (hop for hop in route.path if hop not in get_route_proxies(route)), None
         )
+        eligible = [node.name for node in nodes if satisfies(spec.task.placement.constraints, node)]
         by_name[spec.name] = Profile(
             spec,
-            tuple(node.name for node in nodes if satisfies(spec.task.placement.constraints, node)),
+            tuple(node for node in eligible if node not in absent),
+            tuple(node for node in eligible if node in absent),
             route,
             is_tool=has_tool_image(services.by_name[entry] if entry else service),
             storage=storage,

@@ -50,6 +50,8 @@ def test_a_container_that_stops_in_time_is_not_probed(tmp_path, service, image):
     ("service", "image", "fix", "is_assumed"),
     [
         (WORKER, {}, ["1m"], True),
+        (WORKER | {"stop_grace_period": "5s"}, {}, ["1m"], True),
+        ({"image": "app:1", "stop_grace_period": "5s"}, {"sigterm": "ignore"}, [], False),
         (WORKER | START_FIRST, {"sigterm": "finish", "listen": "40s"}, ["1m"], True),
         ({"image": "app:1", "stop_grace_period": "20s"}, {"stop": "25s"}, ["35s"], False),
         ({"image": "app:1"}, {"sigterm": "ignore"}, [], False),

@@ -1,0 +1,100 @@
+"""A node that is absent or full for now doesn't keep a task with its data."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.analysis.audit.experiments.kinds import Crash, Patch, Release
+from simswarm.analysis.audit.experiments.planning import list_experiments
+from simswarm.analysis.audit.fixes.proposing import build_proposals
+from simswarm.analysis.audit.fixes.safety import is_data_safe_during_restart
+from simswarm.analysis.audit.results import StackResults
+from simswarm.analysis.audit.rounds import ExperimentRunner
+from tests.analysis.audit.audited import InProcess
+from tests.analysis.audit.probed import run_experiments, set_up, with_baseline
+
+pytestmark = pytest.mark.slow
+
+CLUSTER = {"managers": 1, "workers": 2}
+DATA_ON_W2 = CLUSTER | {"existing": {"volumes": {"data": "w2"}}}
+RELOCATED = Release("db", "relocated")
+
+
+def deploy(constraint="node.role == worker", memory="1g", replicas=1, **placement):
+    return {
+        "replicas": replicas,
+        "placement": {"constraints": [constraint], **placement},
+        "resources": {"reservations": {"memory": memory}},
+    }
+
+
+def database(**keys):
+    volumes = ["data:/var/lib/postgresql/data"]
+    return {"image": "postgres:16", "volumes": volumes, "deploy": deploy(**keys)}
+
+
+def advise(setup, finding):
+    return build_proposals(setup, [finding])[finding.key].description
+
+
+@pytest.mark.parametrize("state", ["drain", "crash", "pause_node"])
+def test_an_absent_node_does_not_pin_a_task(tmp_path, state):
+    events = [{"at": "0s", state: "w2"}]
+    setup = with_baseline(set_up(tmp_path, {"db": database()}, cluster=CLUSTER, events=events))
+    assert RELOCATED in list_experiments(setup)
+    (finding,) = run_experiments(setup, [RELOCATED])
+    assert finding.check == "data-left-behind"
+    assert finding.assumptions == ("w2 becomes available again",)
+    assert not is_data_safe_during_restart(setup, setup.profiles["db"])
+
+
+def test_a_node_that_another_service_fills_does_not_pin_a_task(tmp_path):
+    filler = {"image": "app:1", "deploy": deploy("node.hostname == w2", "4g")}
+    cluster = CLUSTER | {"node": {"memory": "4g"}}
+    setup = with_baseline(set_up(tmp_path, {"app": filler, "db": database()}, cluster=cluster))
+    assert [item.check for item in run_experiments(setup, [RELOCATED])] == ["data-left-behind"]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "advice"),
+    [
+        ({"cluster": DATA_ON_W2, "events": [{"at": "0s", "drain": "w2"}]}, "make w2, which has"),
+        ({"cluster": DATA_ON_W2 | {"nodes": {"w2": {"memory": "512m"}}}}, "label only w2, which"),
+    ],
+)
+def test_data_that_is_left_behind_without_a_fault_is_a_finding(tmp_path, scenario, advice):
+    setup = with_baseline(set_up(tmp_path, {"db": database()}, **scenario))
+    finding = run_experiments(setup, [Patch()])[0]
+    assert finding.message == "db starts on w1 without its data, which is on w2"
+    assert advise(setup, finding).startswith(advice)
+
+
+def test_a_first_deploy_that_fails_with_some_seeds_is_a_finding(tmp_path):
+    services = {
+        "db": database(constraint="node.hostname == w1", memory="3g"),
+        "api": {"image": "app:1", "deploy": deploy(memory="1536m", replicas=2)},
+    }
+    cluster = {"managers": 3, "workers": 3, "nodes": {"w1": {"memory": "4g"}}}
+    results = StackResults(set_up(tmp_path, services, cluster=cluster))
+    ExperimentRunner(InProcess()).run(results, [Crash(("m1",), seed=seed) for seed in (1, 2, 3)])
+    finding = results.findings["no-room", "db"]
+    assert finding.message.startswith("the first deploy can leave db without a node (seed ")
+    assert simswarm.run(finding.scenario).verdict == "fail"
+    assert advise(results.setup, finding).startswith("keep other services off its nodes")
+    assert results.describe_unchecked() == ()
+
+
+@pytest.mark.parametrize(
+    ("limit", "ending"),
+    [
+        (1, "reservations and also raise max_replicas_per_node, or run fewer replicas"),
+        (2, "reservations"),
+    ],
+)
+def test_the_advice_on_room_names_every_obstacle(tmp_path, limit, ending):
+    api = {"image": "app:1", "deploy": deploy(memory="3g", replicas=2, max_replicas_per_node=limit)}
+    cluster = CLUSTER | {"node": {"memory": "4g"}}
+    setup = with_baseline(set_up(tmp_path, {"api": api}, cluster=cluster))
+    (finding,) = run_experiments(setup, [Crash(("w1",))])
+    assert advise(setup, finding).endswith(ending)
