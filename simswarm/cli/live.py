@@ -193,6 +193,8 @@ def _print_live_support_report(
         put(*problem.text().splitlines())
     if refused:
         print_text(f"{file}: {refused} refused")
+    elif backend["reachable"] is None:
+        print_text(f"{file}: can't be run live without the `live` extra; no engine was checked")
     elif not backend["reachable"]:
         print_text(f"{file}: can't be run live without an engine; its images weren't checked")
     elif not backend["usable"]:
@@ -216,7 +218,10 @@ def _check_backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
             from simswarm.live.hosts.start import survey
 
         surveys = list(survey(plan_hosts(scenario, options)))
-    except (Unavailable, MissingExtra) as error:
+    except MissingExtra as error:
+        # The engine can't be contacted without the extra, so its state is unknown.
+        return backend | {"reachable": None, "usable": False, "text": error.message}
+    except Unavailable as error:
         return backend | {"reachable": False, "usable": False, "text": error.message}
     lacks = [
         {"text": lack.text(machine_survey.machine.name), "fatal": lack.is_fatal}
@@ -509,8 +514,7 @@ def watch(
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:
-        if isinstance(world, DockerWorld):
-            world.attach()
+        world.load_backlog()
         world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
         pass  # Ctrl-C is the normal way to stop watching.

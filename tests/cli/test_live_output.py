@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from simswarm.cli.app import run
+from simswarm.extras import MissingExtra
 from simswarm.live.supervisor import takedown, world
 from simswarm.live.supervisor.state import StateFolder
 
@@ -47,6 +48,16 @@ def test_a_kept_swarm_is_reported_with_the_command_that_removes_it(capsys):
     assert "simswarm live down --name kept" in status
 
 
+def test_check_does_not_blame_the_engine_for_a_missing_extra(capsys, monkeypatch):
+    def refuse(feature):
+        raise MissingExtra(f"{feature} needs the extra [live]")
+
+    monkeypatch.setattr("simswarm.cli.live.needed_by", refuse)
+    Path("a.yaml").write_text("simswarm: 1\nuntil: 1s")
+    assert run(["live", "check", "a.yaml"]) == 6
+    assert "can't be run live without the `live` extra" in capsys.readouterr().out
+
+
 def test_a_refused_scenario_is_reported_as_json_with_its_problems(capsys):
     Path("a.yaml").write_text("simswarm: 1\nevents: [{at: 1s, memory: {target: m1, used: 1g}}]")
     code, result = run_json(capsys, "run a.yaml --engine none")
@@ -74,7 +85,7 @@ def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
                 record = SimpleNamespace(kind=kind, node=node, line=text.encode)
                 self.observers[0].on_record(record)
 
-        restore_time_origin = close = lambda self: None
+        restore_time_origin = load_backlog = close = lambda self: None
 
     monkeypatch.setattr(world, "LiveWorld", World)
     monkeypatch.setattr(StateFolder, "load", lambda self: SimpleNamespace(kind="simswarm"))

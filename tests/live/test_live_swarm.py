@@ -20,6 +20,7 @@ from types import NoneType
 from typing import Any
 from uuid import uuid4
 
+import msgspec
 import pytest
 
 from simswarm.cli.app import run as simswarm
@@ -34,6 +35,7 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.worlds.live.guest.commands import KeepRunning
 from simswarm.worlds.live.guest.lan import lan_address
+from simswarm.worlds.live.traces import Watermark
 from tests.live.supervisors import Supervisor
 
 FAST = "{managers: 3, workers: 2, raft: {tick: 100ms}, dispatcher_heartbeat: 1s}"
@@ -41,7 +43,8 @@ KILLS = """
 simswarm: 1
 name: kills
 stack: {services: {web: {image: "shop/web:1", deploy: {replicas: 6, restart_policy: {delay: 1s}}}}}
-cluster: {managers: 3, workers: 2, raft: {tick: 200ms}, dispatcher_heartbeat: 1s}
+# With a shorter heartbeat, a slow reconnection after the failover can cost w2 its tasks.
+cluster: {managers: 3, workers: 2, raft: {tick: 200ms}, dispatcher_heartbeat: 3s}
 begin: converged
 events:
   - {id: leader, at: 5s, crash: {target: leader, lose: nothing}}
@@ -49,7 +52,7 @@ events:
   - {id: worker, after: back + 5s, crash: {target: w2, lose: nothing}}
 expect:
   - {name: new leader, leader_elected: {after: leader, within: 15s}}
-  - {name: work goes on, converged: {after: leader, within: 40s}}
+  - {name: work goes on, converged: {after: leader, within: 60s}}
   - {name: and again, converged: {after: worker, within: 40s}}
   - {name: nothing committed is lost, raft: {committed_lost: 0}}
   - {always: "raft.leaders_in_same_term <= 1"}
@@ -107,6 +110,24 @@ def test_a_swarm_of_processes_comes_up_and_goes_away(here: Path, capsys: Any) ->
     assert "5 processes" in capsys.readouterr().out
     assert_nothing_left(here)
     assert simswarm(["live", "down"]) == 6
+
+
+def test_watch_merges_a_long_backlog_by_the_records_own_times(here: Path, capsys: Any) -> None:
+    size = ["--managers", "1", "--workers", "1"]
+    assert simswarm(["live", "up", "--engine", "none", "--tick", "100ms", *size]) == 0
+    try:
+        # Pad a copy of the leader's trace, so that its records don't arrive with the first read.
+        (trace,) = here.glob(".simswarm/live/**/m1/trace.ndjson")
+        padded = (msgspec.json.encode(Watermark(1)) + b"\n") * 100_000 + trace.read_bytes()
+        trace.unlink()
+        trace.write_bytes(padded)
+        capsys.readouterr()
+        assert simswarm(["live", "watch", "--for", "500ms"]) == 0
+        lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    finally:
+        assert simswarm(["live", "down"]) == 0
+    assert next(line["t"] for line in lines if line["kind"] == "raft.role") < 0
+    assert [line["t"] for line in lines] == sorted(line["t"] for line in lines)
 
 
 def test_a_state_directory_that_cannot_be_made_is_named(here: Path, capsys: Any) -> None:

@@ -14,6 +14,7 @@ Invariants:
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -118,6 +119,16 @@ class Poller:
         if self._polling is None and is_due:
             self._last_start = now
             self._polling = asyncio.get_running_loop().create_task(self._poll(now))
+
+    async def wait_for_first_poll(self) -> None:
+        """Poll until the nodes' earlier roles and the swarm's current objects have been read.
+
+        Raises:
+            ObservationLostError: no poll has ended for too long.
+        """
+        while not self._last_end:
+            self.step(time.monotonic_ns(), math.inf)
+            await asyncio.sleep(URGENT_PERIOD / SECOND)
 
     async def _poll(self, start: Instant) -> None:
         is_full = start >= self._next_full or not self._term

@@ -189,13 +189,20 @@ class DockerWorld(RealTimeWorld[DockerNode]):
 
     def attach(self) -> list[str]:
         """Attach to the running engines, start observing, and return the nodes that are down."""
+        self._find_running_engines()
+        self.run(time.monotonic_ns())
+        return [name for name, node in self.hosts.items() if not node.up]
+
+    def load_backlog(self) -> None:
+        self._find_running_engines()
+        self._loop.run_until_complete(self._poller.wait_for_first_poll())
+
+    def _find_running_engines(self) -> None:
         programs = self.fleet.ask_all_hosts(
             lambda host: commands.ListPrograms(), list[commands.Program]
         )
         for name, node in self.hosts.items():
             node.boot_number, node.up = 1, "engine" in programs[name]
-        self.run(time.monotonic_ns())
-        return [name for name, node in self.hosts.items() if not node.up]
 
     def boot(self, name: str) -> bool:
         """Start a node's dockerd; return False if it is up already."""

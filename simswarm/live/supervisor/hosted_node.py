@@ -177,6 +177,10 @@ class HostedNode(LiveNode):
         if self._trace_size < size:
             raise Unavailable(f"timed out reading the rest of {self.name}'s trace")
 
+    def read_backlog(self) -> list[Line]:
+        self._receive_trace_up_to(self._fleet.ask(self.name, commands.GetTraceSize(), int))
+        return self.read_trace()
+
     def skip_trace(self) -> None:
         self._skipped_until = time.monotonic_ns()
 

@@ -102,6 +102,9 @@ class LocalNode(LiveNode):
     def read_trace(self) -> list[Line]:
         return self._trace.read()
 
+    def read_backlog(self) -> list[Line]:
+        return self._trace.read_to_end()
+
     def skip_trace(self) -> None:
         self._trace.skip()
 

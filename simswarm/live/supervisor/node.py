@@ -227,6 +227,14 @@ class LiveNode(ABC):
         """Return the node's new trace entries, timestamped on the supervisor's monotonic clock."""
 
     @abstractmethod
+    def read_backlog(self) -> list[Line]:
+        """Return all entries that the node has written so far, waiting for them if necessary.
+
+        Raises:
+            Unavailable: the node's host doesn't send them.
+        """
+
+    @abstractmethod
     def skip_trace(self) -> None:
         """Discard the trace entries that the node has written so far."""
 

@@ -152,6 +152,17 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Handle the exit of a host's node process or dockerd that the supervisor didn't kill."""
         raise NotImplementedError
 
+    def load_backlog(self) -> None:
+        """Schedule the records from before this connection, without changing the swarm.
+
+        Call it before the first `run`. Once the observed time has advanced, earlier records are
+        late, and lose their own times and their order across nodes.
+
+        Raises:
+            Unavailable: a node's records can't be read.
+        """
+        raise NotImplementedError
+
     def missing(self) -> list[str]:
         """Return the nodes that are unexpectedly down."""
         raise NotImplementedError

@@ -48,6 +48,7 @@ from simswarm.worlds.live.control import (
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
 from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program, ReadLog
 from simswarm.worlds.live.node_process import DISK_FOLDER
+from simswarm.worlds.live.traces import Watermark
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
 
@@ -125,6 +126,12 @@ class LiveWorld(RealTimeWorld[LiveNode]):
                 host.attach(self._loop, running[name])
                 self._send_container_commands(host)
         return [name for name in self.hosts if name not in running]
+
+    def load_backlog(self) -> None:
+        for name, host in self.hosts.items():
+            for line in host.read_backlog():
+                if not isinstance(line, Watermark):
+                    self.add_entry(name, line)
 
     def _find_running_nodes(self) -> dict[str, int]:
         """Return the nodes whose process is running, with the PID if the process is local."""

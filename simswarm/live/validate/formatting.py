@@ -111,6 +111,8 @@ def _format_run_conditions(validation: Validation) -> Iterator[str]:
         return
     names: dict[Measure, list[str]] = {}
     for expectation in validation.expectations:
+        if expectation.meaning:
+            yield f"value      {expectation.name}: {expectation.meaning}"
         if expectation.measure.tolerance != EXACT and expectation.simulated.values:
             names.setdefault(expectation.measure, []).append(expectation.name)
     for measure, own in names.items():

@@ -121,6 +121,8 @@ class Prediction:
     simulated: Cell
     real: Mapping[RealColumn, Cell]
     """The outcomes for each kind of real run (live or docker) that was executed."""
+    meaning: str = ""
+    """The name of the value that an `availability` expectation reports; otherwise empty."""
 
     @property
     def predicted(self) -> bool | None:
@@ -166,6 +168,11 @@ def evaluate_predictions(
         for name, expectation in zip(names, scenario.expect, strict=True)
         if isinstance(expectation.check, model.Converged) and expectation.check.within is not None
     }
+    meanings = {
+        name: _describe_availability_value(expectation.check)
+        for name, expectation in zip(names, scenario.expect, strict=True)
+        if isinstance(expectation.check, model.Availability)
+    }
     # These are in a result only if they have failed.
     everything = [*samples, *(run.sample for run in runs)]
     implied = [
@@ -190,7 +197,7 @@ def evaluate_predictions(
                 real[column] = _compare_real_runs_to_simulation(own, simulated, measure)
             elif column in failures:
                 real[column] = Cell(reason="no run")
-        found.append(Prediction(name, measure, simulated, real))
+        found.append(Prediction(name, measure, simulated, real, meanings.get(name, "")))
     return found
 
 
@@ -226,6 +233,17 @@ def _build_availability_measure(
     if check.broken_connections is not None or isinstance(check.min, int):
         return Measure("", EXACT)
     return Measure("s", WORK) if check.min is None else Measure("%", EXACT)
+
+
+def _describe_availability_value(check: model.Availability) -> str:
+    """Name the value that an availability check reports, which belongs to its last limit."""
+    if check.latency is not None:
+        return "a percentile of the latency"
+    if check.failed_requests is not None:
+        return "the failed requests"
+    if check.broken_connections is not None:
+        return "the broken connections"
+    return "the longest downtime" if check.min is None else "the fewest healthy tasks"
 
 
 def _get_outcome(run: RealRun, name: str, absent: Outcome) -> Outcome:

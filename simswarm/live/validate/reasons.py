@@ -25,6 +25,7 @@ IMAGE_QUANTITIES: dict[Quantity, str] = {
     "listen": "listened after",
     "healthy": "was healthy after",
     "stop": "stopped after",
+    "exit": "exited after",
 }
 
 
@@ -147,7 +148,7 @@ def _list_calibration_differences(samples: Sequence[Sample], run: RealRun) -> It
     simulated = [span for sample in samples for span in sample.spans]
     for span in run.sample.spans:
         is_emulated = span.quantity in IMAGE_QUANTITIES and span.image in run.stub_images
-        if span.is_setup or is_emulated:
+        if span.is_setup or is_emulated or span.quantity == "exit":
             continue
         expected = _compute_median(simulated, span.quantity, span.image)
         if expected is not None and not NOTABLE.allows(span.seconds, expected, expected):
@@ -212,6 +213,8 @@ def _explain_timing_differences(
                 if is_stubbed:
                     cause = _explain_stub_time(quantity, is_slower=is_slower)
                     yield f"the stub for {image} {words} {text}: {cause}"
+                elif quantity == "exit":
+                    yield f"{image} {words} {text}: set its `exit.after` under `images`"
                 else:
                     yield (
                         f"{image} {words} {text}: --calibrate FILE saves the scenario with that "

@@ -35,7 +35,8 @@ def compute_scores(
         simulated.setdefault((span.quantity, span.service), []).append(span.seconds)
     groups = {"expectations": list(_score_expectations(predictions)), "tasks": [], "boots": []}
     for span in (span for run in runs if not run.lost for span in run.sample.spans):
-        if values := simulated.get((span.quantity, span.service)):
+        # The time until an exit is an input of the scenario, which calibration doesn't predict.
+        if span.quantity != "exit" and (values := simulated.get((span.quantity, span.service))):
             group = "boots" if span.quantity == "boot" else "tasks"
             groups[group].append(_compare_real_and_simulated_time(span.seconds, values))
     groups["all"] = [pair for pairs in groups.values() for pair in pairs]

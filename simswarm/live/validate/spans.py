@@ -5,6 +5,7 @@
     listen    started                        ──> it accepts connections
     healthy   started                        ──> a health check has passed
     stop      the task was told to stop      ──> its container has ended
+    exit      started                        ──> it has ended by itself
     boot      a machine was switched on      ──> its node runs
 
 A span that begins with a manager's decision includes its delivery to the node. The span is omitted
@@ -21,7 +22,7 @@ from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
 
 Record = Mapping[str, Any]
-Quantity = Literal["create", "start", "listen", "healthy", "stop", "boot"]
+Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
 KILLED = 137
 _CLUSTER_WIDE_KINDS = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
 _PER_NODE_KINDS = frozenset({"process.crash", "process.restart", "process.pause", "process.resume"})
@@ -29,7 +30,7 @@ KINDS = frozenset(
     {
         *_CLUSTER_WIDE_KINDS,
         *_PER_NODE_KINDS,
-        *("task.state", "node.state", "process.power"),
+        *("task.state", "node.state", "process.power", "event"),
         *("engine.container", "engine.health", "engine.listen"),
     }
 )
@@ -72,8 +73,11 @@ def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
         if record.get("task"):
             by_task.setdefault(record["task"], []).append(record)
     disruptions = list(_find_delivery_disruptions(seen))
+    events = [record["t"] for record in seen if record["kind"] == "event"]
     of_tasks = (
-        span for own in by_task.values() for span in _measure_task_durations(own, disruptions)
+        span
+        for own in by_task.values()
+        for span in _measure_task_durations(own, disruptions, events)
     )
     return (*of_tasks, *_measure_node_boot_times(seen))
 
@@ -99,14 +103,23 @@ def _find_task_milestones(records: Iterable[Record]) -> Iterator[tuple[str, Reco
                 yield "told to stop" if record["desired"] in STOPPING else record["desired"], record
             case "engine.container":
                 yield record["action"], record
-            case "engine.health" if record["healthy"]:
-                yield "healthy", record
+            case "engine.health":
+                yield "healthy" if record["healthy"] else "unhealthy", record
             case "engine.listen" if record["listening"]:
                 yield "listen", record
 
 
+def _has_exited_by_itself(first: Mapping[str, Record], events: list[float]) -> bool:
+    """Return True if a container has ended, and neither Swarm nor an event may have ended it."""
+    if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
+        return False
+    stops = [first[moment]["t"] for moment in ("told to stop", "unhealthy") if moment in first]
+    since, until = first["start"]["t"], first["die"]["t"]
+    return all(t > until for t in stops) and not any(since <= t <= until for t in events)
+
+
 def _measure_task_durations(
-    records: list[Record], disruptions: list[tuple[float, str]]
+    records: list[Record], disruptions: list[tuple[float, str]], events: list[float]
 ) -> Iterator[Span]:
     first: dict[str, Record] = {}
     for moment, record in _find_task_milestones(records):
@@ -123,6 +136,8 @@ def _measure_task_durations(
         ("healthy", "start", "healthy"),
         ("stop", "told to stop", "die"),
     )
+    if _has_exited_by_itself(first, events):
+        limits += (("exit", "start", "die"),)
     for quantity, begins, ends in limits:
         if begins not in first or ends not in first:
             continue

@@ -169,6 +169,12 @@ class TraceReader:
             return []
         return self._lines.feed(self._file.read(1 << 20) or b"")
 
+    def read_to_end(self) -> list[Line]:
+        """Return all unread lines, whereas `read` returns at most 1 MiB of them."""
+        if not self._open():
+            return []
+        return self._lines.feed(self._file.readall())
+
     @property
     def ends_mid_line(self) -> bool:
         """True if the content read so far ends in the middle of a line."""

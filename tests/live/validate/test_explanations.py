@@ -9,7 +9,7 @@ from simswarm.live.compare.tolerances import EXACT, LATENCY, WORK
 from simswarm.live.validate.formatting import format_validation_report
 from simswarm.live.validate.prediction import Measure
 from simswarm.live.validate.runs import Outcome, RealRun, Sample, find_abandoned_services
-from simswarm.live.validate.spans import Span
+from simswarm.live.validate.spans import Span, measure_spans
 from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
 
@@ -116,6 +116,7 @@ def find_reasons(simulated, in_docker, seconds):
         ("listen", 1.7, "it was faster"),
         ("stop", 1.7, "it was faster"),
         ("healthy", 9.0, "the machine was too busy"),
+        ("exit", 9.0, "the machine was too busy"),
     ],
 )
 def test_a_busy_machine_is_blamed_only_for_a_stub_that_was_slower(quantity, real, cause):
@@ -149,3 +150,34 @@ def test_calibration_comes_before_a_bug_report_if_measured_times_cover_the_miss(
 def test_a_slow_stub_is_no_reason_to_calibrate():
     reasons = find_reasons((Span("listen", 1.0, "x:1"),), (Span("listen", 9.0, "x:1"),), 10.5)
     assert "calibrate first" not in reasons[-1]
+
+
+ASSIGNED = {"kind": "task.state", "task": "t", "service": "web", "image": "x:1", "assigned": "w1"}
+ASSIGNED |= {"t": 0.0, "to": "assigned", "desired": "running"}
+
+
+@pytest.mark.parametrize(
+    ("other", "exits"),
+    [
+        (ASSIGNED | {"t": 4.1, "desired": "shutdown"}, [3.0]),
+        (ASSIGNED | {"t": 3.0, "desired": "shutdown"}, []),
+        ({"t": 3.0, "kind": "engine.health", "task": "t", "healthy": False}, []),
+        ({"t": 3.0, "kind": "event"}, []),
+    ],
+)
+def test_an_exit_is_timed_only_if_the_container_ended_by_itself(other, exits):
+    container = [
+        {"t": t, "kind": "engine.container", "task": "t", "node": "w1", "action": action}
+        for t, action in ((0.5, "create"), (1.0, "start"), (4.0, "die"))
+    ]
+    spans = measure_spans(sorted([ASSIGNED, other, *container], key=lambda record: record["t"]))
+    assert [span.seconds for span in spans if span.quantity == "exit"] == exits
+
+
+def test_the_report_names_the_value_of_an_availability_expectation():
+    scenario = load_scenario(
+        "simswarm: 1\nstack: {services: {web: {image: 'x:1'}}}\n"
+        "expect: [{name: x, availability: {service: web, max_downtime: 9s}}]"
+    )
+    found = evaluate(scenario, [SEED] * 20, [RealRun("docker", "", SEED, {"live": {}})])
+    assert "value      x: the longest downtime" in format_validation_report(found, everything=False)

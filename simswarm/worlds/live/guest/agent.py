@@ -151,6 +151,8 @@ class Agent:
             case commands.Kill(program):
                 await power.kill(program)
                 return _get_trace_size()
+            case commands.GetTraceSize():
+                return _get_trace_size()
             case commands.Signal(program, name):
                 await power.send_signal(program, signal.Signals[name])
             case commands.MakeDirectories(paths):

@@ -113,6 +113,10 @@ class Kill(Value, frozen=True, tag="kill"):
     program: Program
 
 
+class GetTraceSize(Value, frozen=True, tag="trace_size"):
+    """Command that returns the size of the node's trace in bytes."""
+
+
 class Signal(Value, frozen=True, tag="signal"):
     """Command to send a signal to a program, if it is running."""
 
@@ -293,6 +297,7 @@ Command = (
     | StartNode
     | PowerOff
     | Kill
+    | GetTraceSize
     | Signal
     | MakeDirectories
     | ListPrograms
