@@ -82,6 +82,7 @@ def open_newest_bundles(count: int) -> list[Bundle]:
     if len(paths) < count:
         raise InvalidUsage(
             f"found {len(paths)} of {count} required bundles in {DEFAULT_FOLDER}; "
-            "if you saved a run with --out, pass the path of its .swrun file"
+            "use `simswarm run` first, also for a scenario that a hunt has saved, or pass the "
+            "path of a .swrun file that you saved with --out"
         )
     return [_open_validated_bundle(path) for path in paths[-count:]]

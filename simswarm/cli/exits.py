@@ -132,7 +132,9 @@ def _exit_with_error(error: Exception) -> NoReturn:
     match error:
         case InvalidUsage():
             _print_error_and_exit(USAGE, f"error: {error}")
-        case ScenarioError() | Unsupported():
+        case Unsupported():
+            _print_error_and_exit(USAGE, "; ".join(filter(None, (error.message, error.hint))))
+        case ScenarioError():
             _print_error_and_exit(USAGE, error.message, getattr(error, "problems", ()))
         case SimswarmError(code="failed precondition"):
             _print_error_and_exit(USAGE, f"error: {error.message}")

@@ -150,12 +150,16 @@ def _describe_decision(explanation: Explanation, decision: Decision) -> str:
     if decision.preassigned:
         if decision.reason:
             return f"preassigned to this node, which can't run it: {decision.reason}"
+        if explanation.state == "pending":
+            return "preassigned to this node, but not confirmed yet"
         return f"preassigned to this node, and confirmed at {explanation.decided / 1e9:.1f} s"
     if any(candidate.chosen for candidate in decision.candidates):
         return f"placed at {explanation.decided / 1e9:.1f} s: {decision.describe()}"
     if explanation.node:
         # The task changed between the repeated decision and its assignment, as in a rollback.
         return f"placed at {explanation.decided / 1e9:.1f} s; just before, {decision.describe()}"
+    if any(candidate.fits for candidate in decision.candidates):
+        return f"not placed: {decision.describe()}, but the scheduler hasn't acted (see above)"
     return f"{decision.describe()}: the task stays pending"
 
 

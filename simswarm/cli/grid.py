@@ -24,6 +24,7 @@ GRID = Annotated[
 ]
 _EXPECTED = "expected PATH=A,B,C, such as cluster.managers=3,5,7"
 _PUNCTUATION = re.compile(r""""[^"]*"|'[^']*'|[][{},]""")
+_INTEGER_RANGE = re.compile(r"\d+\.\.\d+")
 
 
 def read_grid(
@@ -81,12 +82,13 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
     """
     from simswarm.analysis.sweep.job import expand_grid
     from simswarm.analysis.sweep.sweep import check_run_count
+    from simswarm.files.problems import ScenarioErrors
     from simswarm.scenario.loading.load import load_locked_with_overrides
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
 
     check_run_count(grid, seed_count=1)
-    text, folder = format_locked_scenario(scenario), Path(scenario.file).parent
+    text, folder = format_locked_scenario(scenario), Path()
     try:
         parsed = {
             path: [parse_setting(f"{path}={value}")[1] for value in values]
@@ -99,7 +101,16 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
             path: FlagValue(cell.settings[path], "--grid", f"{path}={value}")
             for path, value in cell.values
         }
-        load_locked_with_overrides(text, settings, folder)
+        try:
+            load_locked_with_overrides(text, settings, folder)
+        except ScenarioErrors:
+            for path, value in cell.values:
+                if _INTEGER_RANGE.fullmatch(value):
+                    raise InvalidUsage(
+                        f"--grid {path}={value}: a grid doesn't expand ranges; "
+                        "list the values, such as 2,3,4 for 2..4"
+                    ) from None
+            raise
     # Grids have additional rules: a secret is refused, because the tables would show it.
     load_locked_with_overrides(
         text, {"sweep.grid": FlagValue(parsed, "--grid", ", ".join(grid))}, folder

@@ -129,7 +129,6 @@ def _resolve_source(source: Path) -> Path:
 
 def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tuple[str, Drawing]:
     from simswarm.report.sample import build_censoring_notes
-    from simswarm.scenario.text.settings import find_equivalent_path
 
     table = _read_table(folder)
     if not table.measures:
@@ -143,9 +142,9 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         raise InvalidUsage(f"--metric {name}: expected a metric of this sweep ({measured})")
     varied = f"the grid varies {', '.join(table.grid) or 'nothing'}"
     if by is not None:
-        by = find_equivalent_path(by, table.grid) or by
+        by = table.resolve_path(by) or by
     if by is not None and by not in table.grid:
-        raise InvalidUsage(f"--by {by}: {varied}")
+        raise InvalidUsage(f"--by {by}: {varied}; name one path, or a unique suffix of it")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band requires --by; {varied}")
     if metric is None and len(table.measures) > 1:
@@ -179,7 +178,18 @@ def _read_table(folder: Path) -> Table:
     notes = _read_notes(folder)
     for row in rows:
         row["notes"] = notes.get((row.get("cell", ""), row.get("seed", "")), [])
-    return Table(folder.name, tuple(grid), tuple(measures), rows, _read_scenario(folder))
+    scenario, warnings = _read_scenario(folder), _read_warnings(folder)
+    return Table(folder.name, tuple(grid), tuple(measures), rows, scenario, warnings)
+
+
+def _read_warnings(folder: Path) -> list[str]:
+    from simswarm.analysis.sweep.sweep import WARNINGS_FILE
+    from simswarm.scenario.text.files import UnreadableFileError, read_text_file
+
+    try:
+        return read_text_file(folder / WARNINGS_FILE).splitlines()
+    except UnreadableFileError:  # The tables may have been copied without this file.
+        return []
 
 
 def _read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:

@@ -205,6 +205,11 @@ def check_run_outputs(out: Path | None, trace: Path | None) -> None:
     """Reject `--out` and `--trace` paths that would overwrite an input file or the run's bundle."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
 
+    if out is not None and out.suffix == SUFFIX and not out.is_dir():
+        raise InvalidUsage(
+            f"--out {out}: expected a directory, in which the bundle gets a generated name; "
+            f"use --out {out.parent}"
+        )
     if trace is not None and trace.is_dir():
         raise InvalidUsage(f"--trace {trace} is a directory; expected a file")
     check_outputs({"--trace": trace}, out or DEFAULT_FOLDER)

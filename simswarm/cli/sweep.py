@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -173,17 +174,22 @@ def _collect_failures(sweep_run: Sweep, base_arguments: Sequence[str]) -> list[d
             base_arguments if until is None else [*base_arguments, "--until", f"{until:.0f}s"]
         )
         seeds = [row["seed"] for row in rows]
-        failures.append(encode_failure(sweep_run.plan.cells[number], verdict, seeds, arguments))
+        cell, base = sweep_run.plan.cells[number], sweep_run.plan.base
+        failures.append(encode_failure(cell, verdict, seeds, arguments, base))
+        names = [row["not_passed"].split("; ") for row in rows if "not_passed" in row]
+        if counts := Counter(chain.from_iterable(names)):
+            failures[-1]["not_passed"] = dict(counts)
         if verdict != "bug" and rows[0].get("error"):
             failures[-1]["reason"] = rows[0]["error"]
     return failures
 
 
 def encode_failure(
-    cell: Cell, verdict: str, seeds: Sequence[int], base_arguments: Sequence[str]
+    cell: Cell, verdict: str, seeds: Sequence[int], base_arguments: Sequence[str], folder: str = "."
 ) -> dict[str, Any]:
     """Return a JSON summary of a cell's seeds that didn't pass, and a command to rerun one."""
-    grid = [word for path, value in cell.values for word in ("--set", f"{path}={value}")]
+    values = cell.resolve_files(folder).values
+    grid = [word for path, value in values for word in ("--set", f"{path}={value}")]
     command = format_run_command(*base_arguments, *grid, "--seed", seeds[0])
     return {"cell": cell.label, "verdict": verdict, "seeds": list(seeds), "again": command}
 
@@ -198,6 +204,8 @@ def show_failures(failures: Sequence[dict[str, Any]]) -> None:
         # Without a grid, the only cell is labeled "all".
         cell = "" if failure["cell"] == "all" else f" with {failure['cell']}"
         print_detail(f"{failure['verdict'].upper()}  {noun} {shown}{more}{cell}")
+        for name, count in failure.get("not_passed", {}).items():
+            print_detail(f"  not passed: {name} in {plural(count, 'run')}")
         if "reason" in failure:
             print_detail(f"  {failure['reason']}")
         print_detail(f"  again  {failure['again']}", wrap=False)
@@ -214,6 +222,8 @@ def _report_sweep_results(
     if state.format == "text":
         for summary in summaries:
             _print_grid_cell_summary(summary)
+        for note in _describe_ineffective_settings(sweep_run):
+            print_text(f"note: {note}")
         _show_run_lengths(sweep_run, summaries)
         for line in merge_assumption_lines(sweep_run.list_assumptions()):
             print_text(f"assumed {line}")
@@ -236,6 +246,13 @@ def _report_sweep_results(
     if verdicts.get("fail"):
         raise typer.Exit(FAILED)
     raise typer.Exit(UNDECIDED if verdicts.get("undecided") else OK)
+
+
+def _describe_ineffective_settings(sweep_run: Sweep) -> list[str]:
+    from simswarm.analysis.sweep.ineffective import describe_ineffective_settings
+
+    plan = sweep_run.plan
+    return describe_ineffective_settings(sweep_run.build_table(), plan.paths, plan.measures)
 
 
 def _show_run_lengths(sweep_run: Sweep, summaries: Sequence[CellSummary]) -> None:
@@ -279,5 +296,6 @@ def _encode_sweep(
         "notes": {
             summary.cell.label: list(summary.notes) for summary in summaries if summary.notes
         },
+        "grid_notes": [*_describe_ineffective_settings(sweep_run), *sweep_run.plan.notes],
         "assumptions": sweep_run.list_assumptions(),
     }

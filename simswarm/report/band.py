@@ -15,7 +15,7 @@ from itertools import pairwise
 from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
 
-from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure, wrap_legend_labels
 from simswarm.report.sample import (
     ALL_RUNS,
     Limit,
@@ -52,7 +52,13 @@ MAX_VERTICAL_LABELS = 30
 
 
 def plot_percentile_band(
-    title: str, parameter: str, unit: str, curves: Mapping[str, Curve], limits: Sequence[Limit] = ()
+    title: str,
+    parameter: str,
+    unit: str,
+    curves: Mapping[str, Curve],
+    limits: Sequence[Limit] = (),
+    *,
+    is_categorical: bool = False,
 ) -> Drawing:
     """Plot a median line and a percentile band for each curve.
 
@@ -62,10 +68,11 @@ def plot_percentile_band(
         unit: The label of the vertical axis.
         curves: Maps each legend label to its data.
         limits: Values to mark with horizontal lines.
+        is_categorical: If True, the values are not joined, even if they are numbers.
     """
     figure, axes = new_figure(title)
     values = list(dict.fromkeys(value for curve in curves.values() for value in curve))
-    scale = _place_on_scale(values)
+    scale = None if is_categorical else _place_on_scale(values)
     if scale is not None and _do_labels_fit(scale):
         places = scale
     else:
@@ -94,7 +101,7 @@ def plot_percentile_band(
         notes.append(
             f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
         )
-    legend = figure.legend(
+    figure.legend(
         *axes.get_legend_handles_labels(),
         title="\n".join([LEGEND_TITLE, *notes]),
         title_fontsize=9,
@@ -104,7 +111,7 @@ def plot_percentile_band(
         loc="outside lower left",
     )
     figure.set_figheight(
-        figure.get_figheight() + 0.19 * (len(legend.get_texts()) + len(notes) + note_lines)
+        figure.get_figheight() + 0.19 * (wrap_legend_labels(figure) + len(notes) + note_lines)
     )
     return Drawing(figure, (*COUNTS, *QUANTILES), rows)
 

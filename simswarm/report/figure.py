@@ -30,6 +30,8 @@ COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#0
 DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
 MAX_NOTES = 20
+LABEL_WIDTH = 100
+"""The number of characters that fit on a line of a legend's label."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -81,6 +83,16 @@ def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Fig
     axes = figure.axes[0]
     axes.set_title(title, loc="left", fontsize=11)
     return figure, axes
+
+
+def wrap_legend_labels(figure: Figure) -> int:
+    """Wrap the labels of a figure's legend to its width, and return their total number of lines."""
+    line_count = 0
+    for label in figure.legends[0].get_texts():
+        lines = wrap(label.get_text(), LABEL_WIDTH, break_on_hyphens=False)
+        label.set_text("\n".join(lines))
+        line_count += len(lines)
+    return line_count
 
 
 def add_legend_notes(figure: Figure, notes: Sequence[str]) -> None:

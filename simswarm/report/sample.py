@@ -16,7 +16,7 @@ from itertools import accumulate
 from math import ceil, exp, floor, inf, lgamma, log, sqrt
 from statistics import NormalDist
 
-from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure, wrap_legend_labels
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 
@@ -249,7 +249,7 @@ def ecdf(
     axes.set_ylabel("cumulative fraction of runs")
     axes.set_ylim(-0.02, 1.02)
     axes.grid(alpha=0.3)
-    legend = figure.legend(
+    figure.legend(
         title="".join(build_censoring_notes(samples.values())),
         title_fontsize=9,
         alignment="left",
@@ -257,7 +257,7 @@ def ecdf(
         fontsize=9,
         loc="outside lower left",
     )
-    figure.set_figheight(figure.get_figheight() + 0.19 * len(legend.get_texts()))
+    figure.set_figheight(figure.get_figheight() + 0.19 * wrap_legend_labels(figure))
     return Drawing(figure, ("sample", "seconds", "share", "censored"), rows)
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import TypeAlias
 
 from simswarm.docker.units import strip_image_digest
@@ -77,7 +78,7 @@ class _ServiceState:
     not_restarted: tuple[int, int] | None = None
     """The task counts before and after some tasks terminated without being restarted.
 
-    This is reported at the end of the run, because the tasks may still be restarted until then.
+    This is reported when the spec changes or the run ends; until then, they may still be restarted.
     """
     failures: int = 0
     reasons: dict[str, None] = field(default_factory=dict)
@@ -119,9 +120,9 @@ class ServiceNarrator:
     def __init__(self, add_line: AddLine) -> None:
         self._add_line = add_line
         self._task_records: dict[str, TraceRecord] = {}
-        """Task id → its latest `task.state` record."""
-        self._newest_tasks: dict[str, str] = {}
-        """Task name → the id of the newest task with that name."""
+        """Task id → its latest `task.state` record, in the order of the tasks' creation."""
+        self._blamed_at: dict[str, Instant] = {}
+        """Task → the time at which the status of an update first named it as the cause."""
         self._tasks_by_node: dict[str, dict[str, None]] = {}
         """Node name → the ids of the tasks that should run on that node."""
         self._old_tasks_by_node: dict[str, dict[str, None]] = {}
@@ -203,14 +204,17 @@ class ServiceNarrator:
         for name in list(self._open):
             self._end_task_change_burst(self._services[name])
         for service in self._services.values():
-            if service.not_restarted is not None:
-                before, left = service.not_restarted
-                at = service.last_end
-                ended = "the exited tasks are" if before - left > 1 else "the exited task is"
-                self._add_line(
-                    at,
-                    f"{service.name} {before} -> {_format_task_count(left)}: {ended} not restarted",
-                )
+            self._report_tasks_not_restarted(service)
+
+    def _report_tasks_not_restarted(self, service: _ServiceState) -> None:
+        if service.not_restarted is None:
+            return
+        (before, left), service.not_restarted = service.not_restarted, None
+        ended = "the exited tasks are" if before - left > 1 else "the exited task is"
+        self._add_line(
+            service.last_end,
+            f"{service.name} {before} -> {_format_task_count(left)}: {ended} not restarted",
+        )
 
     def count_tasks_on_node(self, node: str, *, is_old: bool = False) -> int:
         """Return the number of tasks that should be on a node, or on its previous node object."""
@@ -229,15 +233,13 @@ class ServiceNarrator:
         state, desired = str(record.get("to")), str(record.get("desired"))
         id = str(record.get("task"))
         self._save_task_state_for_undo(service, record, id)
-        previous_state, _ = service.tasks.get(id, ("", ""))
+        previous_state, previous_desired = service.tasks.get(id, ("", desired))
         # A blocked task stays blocked when its desired state advances from `ready` to `running`.
         if state != previous_state or desired in ("shutdown", "remove"):
             service.waits.pop(id, None)
         service.set_task(id, state, desired)
         if service.is_job and service.job_runs.on_task(record):
             self._report_job_rerun(service, record.t, "is updated without changes")
-        if id not in self._task_records:
-            self._newest_tasks[format_task_name(record)] = id
         self._task_records[id] = record
         node = str(record.get("assigned"))
         node_tasks = self._old_tasks_by_node.get(node, {})
@@ -250,7 +252,9 @@ class ServiceNarrator:
         if state != record.get("from") and state in ENDED:
             service.last_end = record.t
             if state != "complete" or not service.is_job:
-                self._report_task_exit(service, record)
+                # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
+                was_replaced = previous_desired in ("shutdown", "remove")
+                self._report_task_exit(service, record, was_replaced=was_replaced)
         self._changed[service.name] = record.t
 
     def track_containers(self, record: TraceRecord) -> None:
@@ -338,7 +342,8 @@ class ServiceNarrator:
         """Report that a service was created, changed or removed."""
         service = self._get_service_state(str(record.get("service", "")))
         action = record.get("action")
-        service.spec_at, service.not_restarted = record.t, None
+        self._report_tasks_not_restarted(service)
+        service.spec_at = record.t
         service.set_spec(record.get("replicas"), str(record.get("image")))
         if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
             service.is_job, service.settled = True, False
@@ -366,10 +371,11 @@ class ServiceNarrator:
         service = self._get_service_state(str(record.get("service", "")))
         state = str(record.get("to") or "")
         message = str(record.get("message") or "")
-        why = " ".join(
-            self._identify_task(word) if word in self._task_records else word
-            for word in message.split(" ")
-        )
+        why = message
+        for word in message.split(" "):
+            if word in self._task_records:
+                self._blamed_at.setdefault(word, record.t)
+                why = why.replace(word, self._identify_task(word))
         # Every change of the spec clears the update status, and the updater then sets it again.
         begins = "continues with the new spec" if service.is_scaled_during_update else "begins"
         sentence = {
@@ -390,6 +396,10 @@ class ServiceNarrator:
             self._add_line(record.t, sentence)
         if was_updating or service.updating:
             self._report_scaling(service, record.t)
+        if was_updating and not service.updating:
+            # Counts aren't reported during an update, which may have filled or emptied a slot.
+            service.burst_at = record.t
+            self._open[service.name] = None
 
     def _identify_task(self, id: str) -> str:
         """Describe a task so that it can't be mistaken for another task of its slot."""
@@ -397,10 +407,21 @@ class ServiceNarrator:
         name, details = format_task_name(record), f"id {id[:SHORT_ID_LENGTH]}"
         if record.get("slot") is None:
             name = str(record.get("service"))
-        elif self._newest_tasks[name] != id:
+        elif self._is_superseded(id):
             details += ", an earlier task of this slot"
         node = record.get("assigned")
         return f"{name} on {node} ({details})" if node else f"{name} ({details})"
+
+    def _is_superseded(self, id: str) -> bool:
+        """Return True if a newer task of the same slot runs, or has ended by itself."""
+        name = format_task_name(self._task_records[id])
+        newer = takewhile(
+            lambda task: task.get("task") != id, reversed(self._task_records.values())
+        )
+        return any(
+            format_task_name(task) == name and task.get("to") in ("running", *ENDED)
+            for task in newer
+        )
 
     def _report_scaling(self, service: _ServiceState, t: Instant) -> None:
         """Report a new replica count from the spec, since task counts vary during an update."""
@@ -411,6 +432,8 @@ class ServiceNarrator:
             or service.replicas == service.reported_wanted
         ):
             return
+        if service.reported_wanted is not None:
+            before = service.reported_wanted
         service.reported_wanted = service.replicas
         self._add_line(t, f"{service.name} {before} -> {_format_task_count(service.replicas)}")
 
@@ -488,12 +511,17 @@ class ServiceNarrator:
             first = before if service.not_restarted is None else service.not_restarted[0]
             service.not_restarted = first, wanted
             return
-        if service.not_restarted is not None and wanted >= service.not_restarted[0]:
-            service.not_restarted = None  # it was only pending
+        if service.not_restarted is not None and wanted > before:
+            # Some or all of the restarts were only pending.
+            first, _ = service.not_restarted
+            service.not_restarted = (first, wanted) if wanted < first else None
             return
+        self._report_tasks_not_restarted(service)
         self._add_line(at, f"{service.name} {before} -> {_format_task_count(wanted)}")
 
-    def _report_task_exit(self, service: _ServiceState, record: TraceRecord) -> None:
+    def _report_task_exit(
+        self, service: _ServiceState, record: TraceRecord, *, was_replaced: bool
+    ) -> None:
         """Report that a task failed, or that a task of a non-job service exited successfully."""
         service.failures += 1
         if service.failures > MAX_REPEATS:
@@ -508,13 +536,13 @@ class ServiceNarrator:
             self._unhealthy.get(record.get("task")),
             self._needs.get(record.get("task")),
         )
-        if unhealthy and (state == "complete" or record.get("desired") in ("ready", "running")):
+        if unhealthy and (state == "complete" or not was_replaced):
             sentence = f"{name} {unhealthy}"
         elif need is not None and need.get("effect") == "exit" and code == 1:
             sentence = f"{name} exits with 1: {_describe_dependency(need)}"
         elif state == "complete":
             sentence = f"{name} exits normally on {node}"
-        elif record.get("desired") in ("shutdown", "remove"):  # it was replaced before it ended
+        elif was_replaced:
             sentence = f"the old {name.removeprefix('the ')} on {node} has ended: {reason}"
         else:
             sentence = (
@@ -524,7 +552,9 @@ class ServiceNarrator:
         if record.t - stopped_at > MAX_REPORT_DELAY:
             sentence += f" (reported only now; it stopped at {stopped_at / SECOND:.1f}s)"
         tail = "; further failures are not shown" if service.failures == MAX_REPEATS else ""
-        self._add_line(record.t, f"{sentence}{tail}")
+        # A polled task has the time of its last write, which may follow the rollback it caused.
+        blamed_at = self._blamed_at.get(str(record.get("task")))
+        self._add_line(record.t if blamed_at is None else blamed_at - 1, f"{sentence}{tail}")
 
 
 def describe_convergence(record: TraceRecord) -> str:

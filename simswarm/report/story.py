@@ -109,6 +109,8 @@ class Story:
         self._raft_groups: dict[str, Instant | None] = {}
         """Manager → the time of the `--force-new-cluster` that created its group, if any."""
         self._no_leader_line: Line | None = None
+        self._leader_without_quorum: str | None = None
+        """The last leader, if it stepped down because it had lost its quorum some time before."""
         self._event = ""
         self._event_at: Instant = -1
         self._responded_at: Instant = -1
@@ -468,14 +470,19 @@ class Story:
         if role == "leader":
             if self._no_leader_line is not None:
                 gap = record.t - self._no_leader_line.t
-                self._no_leader_line.text = self._describe_no_leader(f" for {format_span(gap)}")
+                how_long = f" for {format_span(gap)}"
+                if self._leader_without_quorum is not None:
+                    how_long += f", plus the time that {self._leader_without_quorum} had no quorum"
+                self._no_leader_line.text = self._describe_no_leader(how_long)
                 self._no_leader_line = None
+            self._leader_without_quorum = None
             again = " again" if node in self._leaders else ""
             self._add_line(record.t, f"{node} is leader{again}, term {record.get('term')}")
             self._record_election(node)
         elif node in self._leaders:
             if node not in self._down:
                 self._add_line(record.t, describe_step_down(record))
+            self._leader_without_quorum = node if record.get("cause") == "no_quorum" else None
             self._record_leader_loss(node, record.t)
         elif record.get("cause") and self._leaders:  # a successor was elected in the meantime
             self._add_line(record.t, describe_step_down(record))

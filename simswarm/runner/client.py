@@ -74,6 +74,8 @@ class ClientRequest:
     on_result: Callable[[Value, Result], None] | None = None
     """Called with each request that the command has sent, and its response."""
     event: str | None = None
+    may_fail: bool = False
+    """True if the scenario allows the command to fail."""
     host: str | None = None
     """The node to send the command to, or None for any running manager."""
     retry: Duration | None = None
@@ -215,7 +217,7 @@ class Clients:
         results.record_command(request.event, "" if may_have_effect else error)
         if request.event is not None and results.response_times.get(request.event) is None:
             results.response_times[request.event] = self._world.t
-        if request.deploys is not None:
+        if request.deploys is not None and not (error and request.may_fail):
             results.record_deployment(request.deploys, error)
         if request.following is not None:
             following, request.following = request.following, None

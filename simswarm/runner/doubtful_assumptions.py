@@ -79,6 +79,19 @@ def find_foreign_constraints(scenario: Scenario, view: ClusterView) -> Iterator[
         yield UnmetPremise(f"service '{service}'", "assumption", message)
 
 
+def find_nodes_without_address(view: ClusterView) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each network in which a task ran that Docker would reject.
+
+    Source: moby daemon/cluster/executor/container/adapter.go (waitNodeAttachments).
+    """
+    for network, node in view.committed.nodes_without_address.items():
+        message = (
+            f"its subnet had no address left for {node}, so Docker would reject the tasks that "
+            "this run started there; use a subnet with room for every task, service and node"
+        )
+        yield UnmetPremise(f"network '{network}'", "assumption", message)
+
+
 def overrule_failures(
     results: Sequence[ExpectationResult], premise: UnmetPremise
 ) -> list[ExpectationResult]:

@@ -371,7 +371,7 @@ class EventExecutor:
                 self.failures.setdefault(number, message)
 
     def _send_request(self, event: Event, request: ClientRequest) -> None:
-        request.event = event.id
+        request.event, request.may_fail = event.id, bool(event.may_fail)
         command = self._firing.start_command(f"docker {without_secrets(request.method)}")
         request.on_attempt = command.record_attempt
         if event.id is not None:

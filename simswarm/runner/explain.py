@@ -73,6 +73,10 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     if placed is not None or last.get("to") == "pending":
         at_decision = runner if placed is None else ScenarioRunner.replay_until(scenario, decided)
         decision = _compute_scheduling_decision(at_decision, path.id)
+    if placed is None and decision is not None:
+        # The repeated decision may find a node that the scheduler has never chosen.
+        candidates = tuple(node._replace(chosen=False) for node in decision.candidates)
+        decision = decision._replace(candidates=candidates)
     entered = next(change for change in changes if change.get("to") == last.get("to"))
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]

@@ -45,9 +45,11 @@ from simswarm.runner.doubtful_assumptions import (
     describe_hidden_inference,
     find_doubtful_assumptions,
     find_foreign_constraints,
+    find_nodes_without_address,
     overrule_failures,
 )
 from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.expectations.unlimited_failures import format_unlimited_failure_notes
 from simswarm.runner.faults import expand
 from simswarm.runner.health_assumptions import find_contradicted_checks, find_health_assumptions
 from simswarm.runner.images import build_digest_lookup
@@ -82,6 +84,7 @@ from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.runner.state.shortages import format_shortage_notes
 from simswarm.runner.state.stalled_store import format_stall_notes
+from simswarm.runner.state.unbound_tasks import format_unbound_task_notes
 from simswarm.runner.waiting import (
     GOSSIP_PATIENCE,
     PATIENCE,
@@ -627,6 +630,7 @@ class ScenarioRunner:
             reached = self.get_usage().reached
             unmet += find_doubtful_assumptions(self.scenario, simulation.inferred, reached)
             unmet += find_foreign_constraints(self.scenario, simulation.view)
+            unmet += find_nodes_without_address(simulation.view)
             unmet += find_contradicted_checks(self.scenario, simulation.view)
         return unmet
 
@@ -727,10 +731,12 @@ class ScenarioRunner:
                 warnings.append(hidden)
         first_fault_at = self.simulation.actions.first_fault_at
         warnings += self.simulation.expectations.describe_early_passes(first_fault_at)
+        warnings += format_unlimited_failure_notes(self.simulation.expectations.checkers)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += self.simulation.view.split_brain.list_notes()
         warnings += format_stall_notes(self.world.trace)
         warnings += format_leak_notes(self.world)
+        warnings += format_unbound_task_notes(self.simulation.view.truth)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:

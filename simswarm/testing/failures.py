@@ -20,7 +20,7 @@ from __future__ import annotations
 import re
 import shlex
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
@@ -59,6 +59,8 @@ class _RegisteredRun(NamedTuple):
     encode_example: Callable[[], str] | None = None
     is_superseded: bool = False
     """True for a run of an earlier example, which is kept because it violated an invariant."""
+    missed_earlier: frozenset[str] | None = None
+    """The names of the actions that had no effect in any earlier example; None in the first one."""
 
 
 _registered_runs: list[_RegisteredRun] = []
@@ -73,7 +75,9 @@ def save_if_test_fails(source: Source) -> None:
     if "hypothesis" in sys.modules:
         from simswarm.testing.examples import get_example_encoder, get_running_example
 
-        new = _RegisteredRun(source, get_running_example(), get_example_encoder())
+        example = get_running_example()
+        missed = _find_actions_missed_before(example)
+        new = _RegisteredRun(source, example, get_example_encoder(), missed_earlier=missed)
     kept: list[_RegisteredRun] = []
     for run in _registered_runs:
         if run.example is None or run.example is new.example:
@@ -81,6 +85,51 @@ def save_if_test_fails(source: Source) -> None:
         elif getattr(run.source, "violations", ()) and not any(old.is_superseded for old in kept):
             kept.append(run._replace(is_superseded=True))
     _registered_runs[:] = [*kept, new]
+
+
+def _get_runs_of_latest_example() -> list[_RegisteredRun]:
+    return [run for run in _registered_runs if run.example is not None and not run.is_superseded]
+
+
+def _find_ineffective_actions(runs: Iterable[_RegisteredRun]) -> dict[str, str]:
+    """Return name → reason for the ineffective actions of the swarms that the test controls."""
+    from simswarm.testing.recorded import RecordedCluster
+
+    found: dict[str, str] = {}
+    for run in runs:
+        if isinstance(run.source, RecordedCluster):
+            found |= run.source.find_ineffective_actions()
+    return found
+
+
+def _find_actions_missed_before(example: object) -> frozenset[str] | None:
+    """Return the actions that had no effect in any example before this one, or None if first."""
+    latest = _get_runs_of_latest_example()
+    if not latest:
+        return None
+    earlier = latest[0].missed_earlier
+    if latest[0].example is example:
+        return earlier
+    missed = frozenset(_find_ineffective_actions(latest))
+    return missed if earlier is None else missed & earlier
+
+
+def describe_ineffective_actions() -> list[str]:
+    """Return a message for each action of the current test that has never taken effect.
+
+    Generated faults often miss, so an action in a Hypothesis test counts only if it has missed in
+    every one of several examples.
+    """
+    handwritten = [run for run in _registered_runs if run.example is None]
+    messages = [f"{name}: {why}" for name, why in _find_ineffective_actions(handwritten).items()]
+    latest = _get_runs_of_latest_example()
+    if latest and (earlier := latest[0].missed_earlier):
+        messages += [
+            f"{name} had no effect in any example; in the last example: {why}"
+            for name, why in _find_ineffective_actions(latest).items()
+            if name in earlier
+        ]
+    return messages
 
 
 def restore_violating_run() -> None:
@@ -101,11 +150,6 @@ def clear_registered_runs() -> None:
 def get_runs() -> list[Source]:
     """Return the runs of the current test or its latest example, oldest first."""
     return [run.source for run in _registered_runs if not run.is_superseded]
-
-
-def get_runs_outside_examples() -> list[Source]:
-    """Return the runs of the current test that no Hypothesis example has created."""
-    return [run.source for run in _registered_runs if run.example is None]
 
 
 def get_last_example() -> str:

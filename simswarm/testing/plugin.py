@@ -347,17 +347,7 @@ def _get_runs() -> list[Any]:
 
 
 def _describe_ineffective_actions() -> list[str]:
-    """Check the swarms that the test controlled by hand; generated faults often miss."""
-    if FAILURES not in sys.modules:
-        return []
-    from simswarm.testing.recorded import RecordedCluster
-
-    return [
-        message
-        for source in sys.modules[FAILURES].get_runs_outside_examples()
-        if isinstance(source, RecordedCluster)
-        for message in source.describe_ineffective_actions()
-    ]
+    return sys.modules[FAILURES].describe_ineffective_actions() if FAILURES in sys.modules else []
 
 
 def _get_violations(source: object) -> Sequence[tuple[str, object]]:

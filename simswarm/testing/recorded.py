@@ -163,8 +163,8 @@ class RecordedCluster(Cluster):
     def _record_event(self, **action: Any) -> None:
         self.events.append({"at": format_duration(self._runner.world.t), **action})
 
-    def describe_ineffective_actions(self) -> list[str]:
-        """Return a message for each action that hasn't taken effect, although it must.
+    def find_ineffective_actions(self) -> dict[str, str]:
+        """Return name → reason for each action that hasn't taken effect, although it must.
 
         Actions with `may_fail=True` are left out, and so are those that raised `CommandFailed`.
         """
@@ -178,11 +178,11 @@ class RecordedCluster(Cluster):
         }
         for failure in simulation.find_failed_events(end):
             failures[failure.number] = (failure.event, failure.reason)
-        return [
-            f"{format_event_name(event, number)}: {reason}"
+        return {
+            format_event_name(event, number): reason
             for number, (event, reason) in sorted(failures.items())
             if not event.may_fail and number not in self._raised_actions
-        ]
+        }
 
     @property
     def stack_services(self) -> tuple[ServiceSpec, ...]:

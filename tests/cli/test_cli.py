@@ -155,7 +155,7 @@ def test_an_undecided_run_exits_with_3(cli):
         (["replay", "none.swrun"], "there is no such file"),
         (["replay", "tiny.yaml"], "not a run bundle"),
         (["trace", "last"], "found 0 of 1 required bundles"),
-        (["trace", "last"], "with --out, pass the path"),
+        (["trace", "last"], "file that you saved with --out"),
         (["diff", "one"], "diff compares two bundles"),
         (["check"], "expected at least one file"),
         (["check", "--explain", "E999"], "unknown error code E999"),
@@ -563,7 +563,8 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
         [sys.executable, "-m", "simswarm", *words], capture_output=True, text=True, check=False
     )
     (failure,) = json.loads(done.stdout)["failures"]
-    assert f"FAIL  seeds 3, 4 with cluster.workers=2\n  again  {failure['again']}\n" in done.stderr
+    heading = "FAIL  seeds 3, 4 with cluster.workers=2\n  not passed: comes up in 2 runs"
+    assert f"{heading}\n  again  {failure['again']}\n" in done.stderr
     assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
     assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
 

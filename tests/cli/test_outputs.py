@@ -215,14 +215,29 @@ def test_only_an_unedited_override_is_replaced(edit):
         save_generated_file(path, "services:\n")
 
 
-def test_audit_deletes_and_replaces_only_its_own_scenarios():
+def test_audit_keeps_the_scenarios_that_a_user_has_edited_or_copied():
     folder = save_scenarios({"fixed.yaml": TINY, "edited.yaml": TINY}, Path("out"))
     shutil.copy("out/fixed.yaml", "out/copy.yaml")
     Path("out/edited.yaml").write_text("mine")
     assert save_scenarios({"edited.yaml": TINY}, folder) == Path("out-2")
     save_scenarios({}, folder)
-    assert sorted(os.listdir("out")) == ["copy.yaml", "edited.yaml"]
+    assert sorted(os.listdir("out")) == ["copy.yaml", "edited.yaml", "fixed.yaml"]
     assert Path("out/edited.yaml").read_text() == "mine"
+
+
+@pytest.mark.parametrize("later", [{"b.yaml": TINY}, {"a.yaml": TINY + "seed: 2\n"}])
+def test_an_audit_with_other_findings_keeps_the_earlier_scenarios(later):
+    first = save_scenarios({"a.yaml": TINY}, Path("out"))
+    saved = (first / "a.yaml").read_text()
+    assert [save_scenarios(later, first) for _ in range(2)] == [Path("out-2")] * 2
+    assert {path.name: path.read_text() for path in first.iterdir()} == {"a.yaml": saved}
+    assert save_scenarios({"a.yaml": TINY}, first) == first
+
+
+def test_run_refuses_the_name_of_a_bundle_as_its_directory(capsys):
+    assert run(["run", "tiny.yaml", "--out", "x.swrun"]) == 2
+    assert "expected a directory" in capsys.readouterr().err
+    assert not os.path.exists("x.swrun")
 
 
 @pytest.mark.slow

@@ -48,3 +48,23 @@ def test_an_update_identifies_a_culprit_that_is_not_the_newest_task(slot, descri
         ("m1", "service.update", {"service": "web", "to": "paused", "message": "task t1"}),
     )
     assert f"update of web is paused: task {description}" in lines
+
+
+ROLLBACK = "m1", "service.update", {"service": "web", "to": "rollback_started", "message": "t1"}
+
+
+def test_a_culprit_is_not_called_earlier_than_a_replacement_that_has_not_started():
+    lines = told(task(1, "failed"), task(2, "pending", "ready", slot=1), ROLLBACK)
+    assert "update of web is rolled back: web.1 on w1 (id t1)" in lines
+
+
+def test_a_polled_failure_is_reported_as_a_failure_before_the_rollback_that_it_caused():
+    lines = told(
+        (*task(1, "starting"), 1.0),
+        (*ROLLBACK, 2.0),
+        (*task(1, "failed", "shutdown", exit_code=1), 2.02),
+    )
+    assert lines[1:3] == [
+        "web.1 fails on w1: exit 1",
+        "update of web is rolled back: web.1 on w1 (id t1)",
+    ]

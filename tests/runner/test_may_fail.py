@@ -243,3 +243,22 @@ def test_a_recorded_cluster_marks_the_events_that_failed():
     run, is_same = swarm.replay(swarm.scenario())
     assert (run.verdict, is_same) == ("pass", True)
     assert [event.may_fail for event in run.scenario.events] == [True, None, True]
+
+
+@pytest.mark.parametrize(
+    ("expect", "may_fail", "verdict"),
+    [
+        ('never: "has(services.api)"', "true", "pass"),
+        ('never: "has(services.api)"', "false", "pass"),
+        ("running: {service: api, at_most: 0}", "true", "undecided"),
+        ("running: {service: api, at_most: 0}", "false", "fail"),
+    ],
+)
+def test_an_intended_refusal_to_create_a_service_fails_no_expectation(expect, may_fail, verdict):
+    command = "service create --name api --secret missing nginx"
+    event = f"{{at: 1s, docker: {command}, may_fail: {may_fail}}}"
+    scenario = f"simswarm: 1\nevents: [{event}]\nexpect: [{expect}]\nuntil: 5s\n"
+
+    [result] = simswarm.run(scenario).expectations
+
+    assert result.verdict == verdict

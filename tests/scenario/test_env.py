@@ -292,3 +292,12 @@ def test_the_client_decides_on_the_rules_of_stack_files():
         web("cluster: {client: 20.10}")
     with pytest.raises(ScenarioErrors, match="'new' is not a Docker version"):
         web("cluster: {client: new}")
+
+
+@pytest.mark.parametrize(("name", "count"), [("TAG", 0), ("TAH", 1)])
+def test_a_run_warns_about_a_variable_that_nothing_uses(name, count):
+    scenario = load_scenario(f"simswarm: 1\n{STACK}", {f"env.{name}": "2"})
+
+    warnings = [text for text in scenario.warnings if "uses the variable" in text]
+
+    assert ["did you mean 'TAG'?" in text for text in warnings] == [True] * count

@@ -27,7 +27,7 @@ def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason,
     swarm = RecordedCluster(1, 1)
     swarm.crash("w1")
     swarm.act(**action, may_fail=may_fail)
-    messages = swarm.describe_ineffective_actions()
+    messages = swarm.find_ineffective_actions().values()
     assert [reason in message for message in messages] == ([] if may_fail else [True])
 
 
@@ -44,7 +44,7 @@ def test_caught_failures_needless_repairs_and_a_final_fault_are_not_reported():
     with pytest.raises(CommandFailed):
         swarm.drain("w1")
     swarm.crash("w1")
-    assert swarm.describe_ineffective_actions() == []
+    assert swarm.find_ineffective_actions() == {}
 
 
 @pytest.mark.slow
@@ -55,10 +55,28 @@ def test_the_plugin_fails_a_test_whose_fault_had_no_effect(pytester):
     result.stdout.fnmatch_lines(["*may_fail=True*", "event 1 (partition): *has no effect*"])
 
 
+@given(workers=st.sampled_from([0, 1]))
+@settings(database=None, deadline=None)
+def test_a_fault_may_miss_in_some_hypothesis_examples(new_swarm, workers):
+    new_swarm(1, workers).partition("m1")
+
+
+ALWAYS_MISSES = """
+from hypothesis import given, settings, strategies as st
+
 @given(seed=st.integers(0, 9))
-@settings(max_examples=2, database=None, deadline=None)
-def test_a_fault_may_miss_in_a_hypothesis_example(new_swarm, seed):
+@settings(max_examples=3, deadline=None, database=None)
+def test_it(new_swarm, seed):
     new_swarm(1, 0, seed).partition("m1")
+"""
+
+
+@pytest.mark.slow
+def test_a_fault_that_misses_in_every_hypothesis_example_fails_the_test(pytester):
+    pytester.makepyfile(ALWAYS_MISSES)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["event 1 (partition) had no effect in any example; *"])
 
 
 EARLY_VIOLATION = """

@@ -96,9 +96,8 @@ def sweep(
     for note in planned.notes:
         warnings.warn(note, stacklevel=2)
     rows = _run_sweep(planned, jobs) if out is None else _run_in_directory(Path(out), planned, jobs)
-    return Table(
-        scenario.name, planned.paths, planned.measures, planned.build_table(rows), scenario
-    )
+    table = planned.build_table(rows)
+    return Table(scenario.name, planned.paths, planned.measures, table, scenario, planned.notes)
 
 
 def _run_sweep(planned: Plan, jobs: int | None) -> list[Row]:
@@ -144,9 +143,7 @@ def _parse_grid(scenario: Scenario, raw_grid: Mapping[str, Iterable[Any]]) -> di
     """Return the grid with lists as values, validated in the same way as a grid in a file."""
     grid = {path: _parse_grid_values(path, values) for path, values in raw_grid.items()}
     with attribute_errors_to_call("the argument 'grid'"):
-        load_locked_with_overrides(
-            format_locked_scenario(scenario), {"sweep.grid": grid}, Path(scenario.file).parent
-        )
+        load_locked_with_overrides(format_locked_scenario(scenario), {"sweep.grid": grid}, Path())
     return grid
 
 

@@ -14,6 +14,7 @@ _COUNTS = {
     "term": "last term",
     "tasks": "tasks in the store",
 }
+_UNLIMITED_AT_ZERO = (".parallelism", ".max_attempts", ".max_replicas_per_node")
 
 
 class Axis(NamedTuple):
@@ -33,6 +34,11 @@ class Axis(NamedTuple):
         if self.is_time:
             return "s"
         return "%" if self.title.endswith(" in %") else f"({self.title})"
+
+
+def is_unlimited_at_zero(path: str) -> bool:
+    """Return True if Docker reads a 0 for this setting as "no limit"."""
+    return path.endswith(_UNLIMITED_AT_ZERO)
 
 
 def measures_duration(check: expect.Check) -> bool:

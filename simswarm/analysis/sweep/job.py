@@ -16,18 +16,20 @@ from __future__ import annotations
 import json
 import traceback
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from itertools import product
 from pathlib import Path
 from typing import Any
 
-from simswarm.analysis.sweep.notes import describe_run, find_begin_failure
+from simswarm.analysis.sweep.notes import describe_run, find_begin_failure, list_checks_not_passed
 from simswarm.files.userfiles import OptionalOutput, make_subfolder
 from simswarm.runner.journal import Row
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.text.settings import parse_setting
+from simswarm.scenario.text.setting_files import resolve_file_names
+from simswarm.scenario.text.settings import SettingPathError, parse_setting
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 from simswarm.swarm.base.values import Value
 
@@ -85,6 +87,8 @@ def run_job(job: Job) -> list[Row]:
                 row["error"] = begin_failure
             elif run.unmet_premises:
                 row["error"] = "; ".join(map(str, run.unmet_premises))
+            if result["verdict"] != "pass" and (names := list_checks_not_passed(result)):
+                row["not_passed"] = "; ".join(names)
             row["assumptions"] = [str(assumption) for assumption in run.assumptions]
             if notes := describe_run(result):
                 row["notes"] = notes
@@ -130,6 +134,15 @@ class Cell(Value, frozen=True):
     def label(self) -> str:
         """The cell's label, such as `cluster.managers=3`; `all` if the sweep has no grid."""
         return ", ".join(f"{path}={value}" for path, value in self.values) or "all"
+
+    def resolve_files(self, base: str) -> Cell:
+        """Return the cell for use with `--set`, given the directory that its files are in."""
+        values = dict(self.values)
+        for path, value in self.settings.items():
+            with suppress(SettingPathError):  # `--set` reports an ambiguous file
+                if (resolved := resolve_file_names(path, value, Path(base), Path())) != value:
+                    values[path] = _format_value(resolved)
+        return Cell(tuple(values.items()))
 
 
 def expand_grid(grid: Mapping[str, Sequence[Any]]) -> list[Cell]:

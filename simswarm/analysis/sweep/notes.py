@@ -14,13 +14,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from simswarm.files.problems import did_you_mean
 from simswarm.files.userfiles import open_file
 from simswarm.runner.expectations.availability import DOWN_AT_END, DOWN_AT_WINDOW_END
 from simswarm.runner.journal import Journal, Row
 from simswarm.runner.state.stalled_store import STORE_STALLED
+from simswarm.runner.state.unbound_tasks import UNBOUND_TASKS
 from simswarm.scenario.loading.lint import format_unused_image_warnings
-from simswarm.scenario.loading.variables import find_used_variables
+from simswarm.scenario.loading.variables import describe_unused_variable, find_used_variables
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import split_path
 from simswarm.swarm.base.words import plural
@@ -53,9 +53,7 @@ def format_unused_setting_warnings(
     for name in varied.env:
         if name in used or (name in used_originally and ["env", name] not in grid_keys):
             continue
-        warning = f"no stack or command uses the variable '{name}', so its value has no effect"
-        hint = did_you_mean(name, sorted(used))
-        warnings["env", name] = f"{warning}: {hint}" if hint else warning
+        warnings["env", name] = describe_unused_variable(name, used)
     return warnings
 
 
@@ -64,8 +62,11 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
     notes = []
     if find_begin_failure(result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
-    if any(warning.startswith(STORE_STALLED) for warning in result["warnings"]):
-        notes.append(STORE_STALLED)
+    notes += [
+        note
+        for note in (STORE_STALLED, UNBOUND_TASKS)
+        if any(warning.startswith(note) for warning in result["warnings"])
+    ]
     notes += [
         f"the time of '{expectation['name']}' skips an earlier convergence, "
         "whose `stable` period was interrupted"
@@ -125,6 +126,14 @@ def find_begin_failure(result: Mapping[str, Any]) -> str | None:
         if expectation["kind"] == "begin" and expectation["verdict"] != "pass":
             return f"{_BEGIN_FAILED}: {expectation['message']}"
     return None
+
+
+def list_checks_not_passed(result: Mapping[str, Any]) -> list[str]:
+    """Return the names of a run's failed or undecided expectations, and violated invariants."""
+    return [
+        *(check["name"] for check in result["expectations"] if check["verdict"] != "pass"),
+        *(check["name"] for check in result["invariants"] if check["violations"]),
+    ]
 
 
 def read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:

@@ -27,6 +27,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from simswarm.analysis.sweep.axes import measures_duration
+from simswarm.analysis.sweep.ineffective import describe_replaced_settings
 from simswarm.analysis.sweep.job import (
     BUG,
     COUNTS,
@@ -60,7 +61,16 @@ SEEDS_PER_JOB = 4
 MAX_QUEUED_JOBS = 4
 """The number of jobs to queue in the executor in addition to the running ones."""
 FAILURES_KEPT = 20
-FILES = ("journal.ndjson", "runs.csv", "runs.parquet", "summary.csv", "scenario.lock.yaml")
+WARNINGS_FILE = "warnings.txt"
+"""The file in which a sweep keeps `Plan.notes` for `plot`, one per line."""
+FILES = (
+    "journal.ndjson",
+    "runs.csv",
+    "runs.parquet",
+    "summary.csv",
+    "scenario.lock.yaml",
+    WARNINGS_FILE,
+)
 COLUMNS = (
     "cell",
     "seed",
@@ -70,6 +80,7 @@ COLUMNS = (
     "digest",
     "error",
     "extended_until",
+    "not_passed",
 )
 """Columns that the table of runs always has."""
 
@@ -86,12 +97,11 @@ class Plan(Value, frozen=True):
     file_warnings: tuple[str, ...] = ()
     """The warnings about private files that any cell reads."""
     notes: tuple[str, ...] = ()
-    """A warning for each entry of `images` or `env` that has no effect in any cell."""
-
-    @property
-    def base(self) -> str:
-        """The directory that paths in the grid are relative to."""
-        return str(Path(self.scenario.file).parent)
+    """Warnings of unused entries of `images` or `env`, and of values that an event replaces."""
+    base: str = "."
+    """The directory that paths in the grid are relative to."""
+    file_cells: tuple[str, ...] = ()
+    """The locked scenarios of the cells whose values name files, with those files' content."""
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -106,7 +116,8 @@ class Plan(Value, frozen=True):
     @property
     def parameters(self) -> Row:
         """The parameters that identify this sweep's journal when the sweep is resumed."""
-        text = sha256(format_locked_scenario(self.scenario).encode()).hexdigest()
+        texts = (format_locked_scenario(self.scenario), *self.file_cells)
+        text = sha256("".join(texts).encode()).hexdigest()
         labels = [cell.label for cell in self.cells]
         return build_run_parameters(scenario=text, cells=labels, measures=self.measures)
 
@@ -149,7 +160,8 @@ def plan(
 ) -> Plan:
     """Build the plan of a parameter sweep from a scenario.
 
-    If given, `seeds`, `grid` and `measures` override the scenario's `sweep` section.
+    If given, `seeds`, `grid` and `measures` override the scenario's `sweep` section. Files that
+    `grid` names are relative to the current directory.
 
     Every cell is read and checked before the first run.
 
@@ -157,6 +169,7 @@ def plan(
         ScenarioError: a grid value makes the scenario invalid, or it can't run yet.
     """
     section = scenario.sweep
+    base = str(Path(scenario.file).parent) if grid is None else "."
     if grid is None:
         grid = section.grid if section else {}
     if measures is None and section:
@@ -168,15 +181,22 @@ def plan(
     text = format_locked_scenario(scenario)
     warnings = dict(scenario.origin.file_warnings)
     notes: dict[tuple[str, str], str] = {}
+    file_cells = []
+    load_cell_scenario.cache_clear()  # A file may have been edited since an earlier sweep.
     for cell in grid_cells:
-        varied = load_cell_scenario(text, cell, str(Path(scenario.file).parent))
+        varied = load_cell_scenario(text, cell, base)
+        if varied.origin.named_files:
+            file_cells.append(format_locked_scenario(varied))
         warnings |= varied.origin.file_warnings
         unused = format_unused_setting_warnings(scenario, varied, list(grid))
         if cell is grid_cells[0]:
             notes = unused
         notes = {setting: note for setting, note in notes.items() if setting in unused}
     measured = _resolve_measures(scenario, measures)
-    return Plan(scenario, grid_cells, chosen, measured, tuple(warnings), tuple(notes.values()))
+    all_notes = (*notes.values(), *describe_replaced_settings(scenario, list(grid)))
+    return Plan(
+        scenario, grid_cells, chosen, measured, tuple(warnings), all_notes, base, tuple(file_cells)
+    )
 
 
 def _resolve_measures(scenario: Scenario, requested: Sequence[str] | None) -> tuple[str, ...]:
@@ -308,6 +328,7 @@ class Sweep:
         rows = build_summary_rows(self.summarize_cells())
         write_csv(summary, list(rows[0]) if rows else ["runs"], rows)
         write_file(self.folder / "scenario.lock.yaml", format_locked_scenario(self.plan.scenario))
+        write_file(self.folder / WARNINGS_FILE, "".join(f"{note}\n" for note in self.plan.notes))
         written = [runs, summary]
         parquet = self._write_parquet(table)
         return [*written, parquet] if parquet else written
@@ -337,6 +358,7 @@ class Sweep:
         columns = {name: [row.get(name) for row in table] for name in self._list_columns()}
         # these columns may be empty, and must still have the same type in every sweep
         types = {"error": arrow.string(), "extended_until": arrow.float64()}
+        types["not_passed"] = arrow.string()
         types |= dict.fromkeys(self._list_measure_columns(), arrow.float64())
         types |= dict.fromkeys(self._list_partial_flag_columns(), arrow.bool_())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}

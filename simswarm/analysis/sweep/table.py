@@ -19,7 +19,8 @@ from typing import Any, overload
 import numpy as np
 from numpy.typing import NDArray
 
-from simswarm.analysis.sweep.axes import Axis, build_axis
+from simswarm.analysis.sweep.axes import Axis, build_axis, is_unlimited_at_zero
+from simswarm.analysis.sweep.ineffective import describe_ineffective_settings
 from simswarm.analysis.sweep.notes import summarize_notes, summarize_unmet_premises
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
@@ -51,6 +52,7 @@ class Table:
 
     - each path of the grid: numbers if all its values are numbers, otherwise strings;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
+    - `not_passed`: the expectations and invariants that a run didn't pass, separated by `; `;
     - each measure `NAME`, durations in seconds: `inf` if only a lower bound is known, even in a
       partial run; `nan` if not even a bound is known, or if simswarm failed;
     - `NAME.censored` and `NAME.partial`, booleans, and `NAME.waited`: the lower bound in seconds of
@@ -70,12 +72,14 @@ class Table:
     _rows: Sequence[Row]
     """The rows. Values may be strings, as in `runs.csv`; a missing value is None."""
     _scenario: Scenario | None
+    _warnings: Sequence[str] = ()
+    """The warnings about the sweep's settings, which figures repeat."""
 
     @property
     def columns(self) -> tuple[str, ...]:
         """The names of all columns."""
         measured = [name + ending for name in self.measures for ending in _MEASURE_ENDINGS]
-        last = ("simulated_seconds", "events", "digest", "error", "extended_until")
+        last = ("simulated_seconds", "events", "digest", "error", "extended_until", "not_passed")
         return ("cell", *self.grid, "seed", "verdict", *measured, *last)
 
     def __len__(self) -> int:
@@ -122,6 +126,19 @@ class Table:
                         return expectation.kind + ending
         return name
 
+    def resolve_path(self, name: str) -> str | None:
+        """Return the grid path that is `name`, or the only one that ends in it; otherwise None.
+
+        Args:
+            name: A grid path, or its last keys.
+
+        :meta private:
+        """
+        if path := find_equivalent_path(name, self.grid):
+            return path
+        matches = [path for path in self.grid if path.endswith(f".{name}")]
+        return matches[0] if len(matches) == 1 else None
+
     def _build_column(self, name: str) -> NDArray[Any]:
         values = [row.get(name) for row in self._rows]
         measure, _, ending = name.rpartition(".")
@@ -133,7 +150,7 @@ class Table:
             return np.array([row.get(f"{measure}.waited") is not None for row in self._rows], bool)
         if measure in self.measures and ending == "partial":
             return np.array([value in (True, "True") for value in values], dtype=bool)
-        if name in ("verdict", "digest", "error"):
+        if name in ("verdict", "digest", "error", "not_passed"):
             return np.array([value or "" for value in values], dtype=str)
         if name in ("cell", "seed", "events") and None not in values:
             return _parse_column(values)
@@ -256,7 +273,7 @@ class Table:
         }
 
     def list_notes(self, paths: Sequence[str]) -> list[str]:
-        """Return the notes of a figure: the settings that it pools, and the notes of each cell.
+        """Return the notes of a figure: pooled and ineffective settings, and each cell's notes.
 
         Args:
             paths: The grid paths that the figure distinguishes.
@@ -269,6 +286,8 @@ class Table:
             if path not in paths and len(values) > 1:
                 pooled.append(f"{path} ({', '.join(values)})")
         notes = [f"each curve is pooled over {' and '.join(pooled)}"] if pooled else []
+        notes += describe_ineffective_settings(self._rows, self.grid, self.measures)
+        notes += self._warnings
         for label, rows in _group_rows(self._rows, self.grid).items():
             own = [*summarize_unmet_premises(rows), *summarize_notes(rows)]
             notes += [f"{label}: {note}" if self.grid else note for note in own]
@@ -283,7 +302,7 @@ class Table:
 
         Args:
             metric: One of `measures`. The default is the first.
-            by: A grid path to use for the x-axis or for grouping.
+            by: A grid path, or a unique suffix of one, to use for the x-axis or for grouping.
             kind: `"band"` plots the measure against `by`, with one line per combination of the
                 other paths; it is the default if `by` is given. `"ecdf"` plots the cumulative
                 distribution, with one curve per cell or per value of `by`.
@@ -297,7 +316,7 @@ class Table:
         measure = self._resolve_measure_name(metric)
         self._require_runs()
         if by is not None:
-            by = find_equivalent_path(by, self.grid) or by
+            by = self.resolve_path(by) or by
         if by is not None and by not in self.grid:
             raise ValueError(
                 f"`by` must be a grid path: the grid varies {', '.join(self.grid) or 'nothing'}, "
@@ -322,7 +341,11 @@ class Table:
             label: _group_samples_by_value(rows, by, measure)
             for label, rows in _group_rows(self._rows, others).items()
         }
-        drawing = plot_percentile_band(title, by, axis.title, curves, limits)
+        has_unlimited = is_unlimited_at_zero(by) and any("0" in curve for curve in curves.values())
+        parameter = f"{by} (0: no limit)" if has_unlimited else by
+        drawing = plot_percentile_band(
+            title, parameter, axis.title, curves, limits, is_categorical=has_unlimited
+        )
         return self._finish_drawing(drawing, self.grid)
 
     def _finish_drawing(self, drawing: Drawing, paths: Sequence[str]) -> Drawing:
@@ -337,6 +360,8 @@ class Table:
             lines.append(f"{label}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).summary}" for name in self.measures]
             lines += [f"    note: {note}" for note in summarize_notes(rows)]
+        ineffective = describe_ineffective_settings(self._rows, self.grid, self.measures)
+        lines += [f"note: {note}" for note in ineffective]
         lines += build_censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [
             f"assumed {line}" for line in merge_assumption_lines(collect_assumptions(self._rows))

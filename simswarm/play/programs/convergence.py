@@ -18,6 +18,7 @@ from simswarm.docker.flags import ParsedArguments
 from simswarm.play.program import TIMED_OUT, CommandError, Invocation
 from simswarm.play.programs.docker_daemon import require_daemon
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.shortages import explain_forgotten_tasks
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
@@ -162,6 +163,8 @@ class _Progress:
             return "the swarm has no leader"
         if self._stable_tasks is not None:
             return ""
+        if forgotten := explain_forgotten_tasks(self._service):
+            return forgotten
         for task in reversed(self._list_tasks()):
             if task.desired_state <= TaskState.COMPLETE and task.status.error:
                 return task.status.error

@@ -15,6 +15,7 @@ from simswarm.report.memory_story import describe_oom_kill
 from simswarm.report.service_story import describe_overload
 from simswarm.report.story import describe_crash
 from simswarm.report.task_path.context import SwarmContext
+from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
@@ -29,6 +30,10 @@ _MIN_ID_PREFIX = 4
 _MAX_LISTED_NAMES = 30
 _LEADER_KINDS = ("raft.role", "node.manager", "process.crash", "process.pause", "process.resume")
 _NODE_KINDS = ("process.restart", "agent.session")
+_UNBOUND = (
+    "a write to the task interrupted the wait for its health check (moby#35508): the task stays "
+    "out of DNS and the load balancer until it is replaced, as by `service update --force`"
+)
 
 _SlotKey = tuple[str, int | str]
 """A service and a slot, or a global service and a node."""
@@ -51,6 +56,8 @@ class TaskPaths:
         self._obstacles: dict[str, tuple[Component, str]] = {}
         """The recorded reason why a task is waiting, and the component to which it applies."""
         self._waiting: dict[str, TaskPath] = {}
+        self._outdated: set[str] = set()
+        """The tasks that had no node when their service's spec changed."""
         self._containers: dict[str, dict[str, TaskPath]] = defaultdict(dict)
         """The tasks with a running container, by node."""
         for record in records:
@@ -97,6 +104,11 @@ class TaskPaths:
             for path in self._containers.pop(record.node, {}).values():
                 text = f"the container is gone: {describe_crash(record)}"
                 path.steps.append(Step(record.t, "executor", "failed", record.node, text))
+        if kind == "service.spec" and record.get("action") == "update":
+            for path in list(self._waiting.values()):
+                if path.service == record.get("service") and not path.node:
+                    self._outdated.add(path.id)
+                    self._update_progress(path, record.t)
         if kind in _LEADER_KINDS or kind in _NODE_KINDS:
             for path in list(self._waiting.values()):
                 if kind in _LEADER_KINDS or path.node == record.node:
@@ -132,6 +144,8 @@ class TaskPaths:
                 self._obstacles[path.id] = "executor", f"waits for volume {record.get('volumes')}"
             case "task.awaits":
                 self._obstacles.pop(path.id, None)
+            case "task.unbound":
+                _advance(path, record, "executor", _UNBOUND, has_failed=True)
             case "engine.container":
                 self._on_container(path, record)
             case "application.overloaded":
@@ -253,6 +267,9 @@ class TaskPaths:
     def _find_reason_to_wait(self, path: TaskPath, component: Component) -> str | None:
         context = self._context
         blocked, obstacle = self._obstacles.get(path.id, (None, None))
+        if component == "scheduler" and path.id in self._outdated and path.is_wanted:
+            quirk = describe_forgotten_task(path.service)
+            blocked, obstacle = component, f"{obstacle}; {quirk}" if obstacle else quirk
         if component in ("allocator", "scheduler"):
             return context.describe_missing_leader() or (obstacle if blocked == component else None)
         if outage := context.describe_outage(path.node):

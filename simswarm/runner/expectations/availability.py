@@ -1,8 +1,9 @@
 """Checks the `availability` expectation: a service has healthy containers, and requests succeed.
 
     min                   healthy containers: their number, or their share of the desired tasks
-    max_downtime          no container is healthy and listens; or all requests of a flow fail; or,
-                          without a flow to measure it, a quorum or a called service is down
+    max_downtime          no container is healthy, listens and is in the load balancer; or all
+                          requests of a flow fail; or, without a flow to measure it, a quorum or
+                          a called service is down
     the other limits      the requests that were sent in the window
 
 Invariants:
@@ -25,6 +26,11 @@ from simswarm.runner.expectations.checker import (
     seconds,
 )
 from simswarm.runner.expectations.downtime import RESOLUTION_OF_ZERO, Downtime, FailureSeries
+from simswarm.runner.expectations.rounding import (
+    format_near_limit,
+    format_seconds_near_limit,
+    format_time_margin,
+)
 from simswarm.runner.state.dependencies import find_broken_dependency, find_called_services
 from simswarm.runner.state.requests import FAILED, RequestLog
 from simswarm.runner.state.targets import Resolver
@@ -32,7 +38,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.quantities import WHOLE, Portion, format_percentage
 from simswarm.scenario.model.expect import Availability, Expectation
 from simswarm.scenario.model.traffic import Flow
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
@@ -48,6 +54,8 @@ class Measurement(NamedTuple):
     measured: float | None
     margin: float | None
     description: str
+    cause: str
+    """The kind of failure if the limit is exceeded; see `ExpectationResult.cause`."""
 
 
 @dataclass(slots=True, eq=False)
@@ -127,13 +135,26 @@ class AvailabilityChecker(AlwaysChecker):
             self._sample_healthy_replicas(now)
         if check.service is not None and check.max_downtime is not None:
             is_down = not view.truth.serving[check.service]
-            is_not_listening = is_down and view.truth.healthy.get(check.service)
-            cause = "no container listens" if is_not_listening else ""
+            cause = self._explain_own_downtime(check.service) if is_down else ""
             self._own.observe(now, is_down=is_down, cause=cause)
             if not is_down and not any(flow.is_certain for flow in self._monitored):
                 cause = find_broken_dependency(view, check.service)
             self._inferred.observe(now, is_down=is_down or bool(cause), cause=cause)
         self._update_failure_series()
+
+    def _explain_own_downtime(self, service: str) -> str:
+        """Return the reason why a service is down despite healthy containers, or "" without any."""
+        truth = self.view.truth
+        if not truth.healthy.get(service):
+            return ""
+        listening = [
+            container
+            for container in truth.containers.values()
+            if container.service == service and container.listening
+        ]
+        if any(container.healthy and not container.is_bound for container in listening):
+            return "its listening tasks are missing from DNS and the load balancer"
+        return "no healthy container listens" if listening else "no container listens"
 
     def _sample_healthy_replicas(self, now: Instant) -> None:
         name = self.check.service or self.view.flows[self.check.flow or ""].service or ""
@@ -236,6 +257,13 @@ class AvailabilityChecker(AlwaysChecker):
         """Return True if any limit is exceeded."""
         return any(reading.is_broken for reading in self._compute_worst_measurements())
 
+    def has_failures_without_downtime(self) -> bool:
+        """Return True if requests have failed in the window, but `max_downtime` measured zero."""
+        limit, flows = self.check.max_downtime, self._evaluated_flows
+        if limit is None or self._measure_longest_downtime(limit, flows).measured:
+            return False
+        return any(flow.log.failed(self._period) for flow in flows)
+
     def explain_insufficient_data(self) -> str:
         """Explain why the requests are insufficient for a verdict; empty if they suffice."""
         flows = self._evaluated_flows
@@ -307,6 +335,7 @@ class AvailabilityChecker(AlwaysChecker):
         self.message = (
             ", ".join(parts) or self.explain_insufficient_data() or "no limit was specified"
         )
+        self.cause = ", ".join(reading.cause for reading in readings if reading.is_broken)
         if readings:
             self.measured, self.margin = readings[-1].measured, readings[-1].margin
         if self._latencies and not self._has_capacity_limit():
@@ -407,28 +436,29 @@ class AvailabilityChecker(AlwaysChecker):
 
     def _measure_longest_downtime(self, limit: Duration, flows: list[MonitoredFlow]) -> Measurement:
         longest, cause = self._downtime.longest, self._downtime.cause
+        kind = f"downtime {cause}".rstrip() if longest > limit else "consecutive failed requests"
         cause = f" because {cause}" if cause else ""
         for flow in flows:
             if flow.failures.longest > longest:
                 longest = flow.failures.longest
                 cause = f" for '{flow.name}'" if len(flows) > 1 else ""
         margin = limit - longest
-        limits = f"at most {format_duration_limit(limit)}, margin {seconds(margin)}"
-        description = f"down for {seconds(longest)}{cause} ({limits})"
-        return Measurement(margin < 0, longest / 1e9, margin / 1e9, description)
+        limits = f"at most {format_duration_limit(limit)}, margin {format_time_margin(margin)}"
+        description = f"down for {format_seconds_near_limit(longest, limit)}{cause} ({limits})"
+        return Measurement(margin < 0, longest / 1e9, margin / 1e9, description, kind)
 
     def _measure_min_healthy_count(self, minimum: int) -> Measurement:
         margin = self._lowest - minimum
         found = f"{plural(self._lowest, 'healthy task')} at {seconds(self._lowest_at)}"
         description = f"{found} (at least {minimum}, margin {margin})"
-        return Measurement(margin < 0, float(self._lowest), float(margin), description)
+        return Measurement(margin < 0, float(self._lowest), float(margin), description, "min")
 
     def _measure_min_healthy_share(self, minimum: int) -> Measurement:
         margin = self._lowest - minimum
         at = f" at {seconds(self._lowest_at)}" if self._lowest < WHOLE else ""
-        limits = f"at least {_format_percent(minimum)}, margin {_format_percent(margin)}"
-        description = f"{_format_percent(self._lowest)}{at} ({limits})"
-        return Measurement(margin < 0, self._lowest / 1e4, margin / 1e4, description)
+        limits = f"at least {format_percentage(minimum)}, margin {_format_share(margin, 0)}"
+        description = f"{_format_share(self._lowest, minimum)}{at} ({limits})"
+        return Measurement(margin < 0, self._lowest / 1e4, margin / 1e4, description, "min")
 
     def _measure_max_count(
         self, noun: str, count: Callable[[RequestLog], int], limit: int, flows: list[MonitoredFlow]
@@ -437,7 +467,7 @@ class AvailabilityChecker(AlwaysChecker):
         most = 0 if worst is None else count(worst.log)
         of = self._format_flow_suffix(worst) if worst is not None and most else ""
         description = f"{plural(most, noun)}{of} (at most {limit})"
-        return Measurement(most > limit, float(most), float(limit - most), description)
+        return Measurement(most > limit, float(most), float(limit - most), description, noun)
 
     def _measure_max_failure_rate(self, limit: int, flows: list[MonitoredFlow]) -> Measurement:
         period = self._period
@@ -446,9 +476,10 @@ class AvailabilityChecker(AlwaysChecker):
         percent = 100 * failed / sent
         suffix = self._format_flow_suffix(worst) if failed else ""
         description = f"{failed} of {plural(sent, 'request')}{suffix} failed"
-        description += f" ({percent:.3g}%, at most {format_percentage(limit)})"
+        rounded = format_near_limit(percent, limit / 1e4, digits=3, notation="g")
+        description += f" ({rounded}%, at most {format_percentage(limit)})"
         is_broken = not self.partial and failed * WHOLE > limit * (sent + worst.log.missed(period))
-        return Measurement(is_broken, percent, limit / 1e4 - percent, description)
+        return Measurement(is_broken, percent, limit / 1e4 - percent, description, "failed request")
 
     def _measure_max_latency(
         self, percent: int, limit: Duration, flows: list[MonitoredFlow]
@@ -464,11 +495,10 @@ class AvailabilityChecker(AlwaysChecker):
         )
         if value == FAILED:
             failed = f"{latencies.count(FAILED)} of {plural(len(latencies), 'request')} failed"
-            return Measurement(
-                is_broken, None, None, f"{name} exceeds the limit, because {failed} ({bound})"
-            )
-        description = f"{name} {format_duration_limit(value)} ({bound})"
-        return Measurement(is_broken, value / 1e9, (limit - value) / 1e9, description)
+            description = f"{name} exceeds the limit, because {failed} ({bound})"
+            return Measurement(is_broken, None, None, description, "failed request")
+        description = f"{name} {_format_latency(value, limit)} ({bound})"
+        return Measurement(is_broken, value / 1e9, (limit - value) / 1e9, description, "latency")
 
     def _format_flow_suffix(self, monitored: MonitoredFlow) -> str:
         """Return ` of 'NAME'` if there are several flows, otherwise an empty string."""
@@ -481,5 +511,11 @@ def _percentile(ascending: list[Duration], percent: int) -> Duration:
     return ascending[rank - 1]
 
 
-def _format_percent(millionths: int) -> str:
-    return f"{millionths / 1e4:.1f}".removesuffix(".0") + "%"
+def _format_share(millionths: int, minimum: int) -> str:
+    percent = format_near_limit(millionths / 1e4, minimum / 1e4, is_minimum=True)
+    return percent.removesuffix(".0") + "%"
+
+
+def _format_latency(latency: Duration, limit: Duration) -> str:
+    unit, symbol = (MILLISECOND, "ms") if 0 < latency < SECOND else (SECOND, "s")
+    return f"{format_near_limit(latency / unit, limit / unit, digits=6, notation='g')} {symbol}"

@@ -22,6 +22,7 @@ from __future__ import annotations
 
 from typing import Any, Literal, TypeAlias
 
+from simswarm.runner.expectations.rounding import format_seconds_near_limit, format_time_margin
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import AfterEvent, Moment, Throughout, Window
@@ -322,12 +323,13 @@ class EventuallyChecker(ExpectationChecker):
         assert start is not None
         elapsed = at - start
         self.measured = elapsed / 1e9
-        message = f"{prefix}{seconds(elapsed)}"
-        if within is not None:
-            self.margin = (within - elapsed) / 1e9
-            message += (
-                f" (within {format_duration_limit(within)}, margin {seconds(within - elapsed)})"
-            )
+        if within is None:
+            message = f"{prefix}{seconds(elapsed)}"
+        else:
+            margin = within - elapsed
+            self.margin = margin / 1e9
+            limits = f"within {format_duration_limit(within)}, margin {format_time_margin(margin)}"
+            message = f"{prefix}{format_seconds_near_limit(elapsed, within)} ({limits})"
         if self.verdict is None:
             self.decide("fail" if within is not None and elapsed > within else "pass", at, message)
         else:

@@ -28,13 +28,16 @@ from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import LeaderChange
 from simswarm.runner.state.targets import Resolver
-from simswarm.runner.state.variables import build_variables
+from simswarm.runner.state.variables import build_engine_variables, build_variables
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.moments import Finally
+from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
+from simswarm.worlds.sim.network.faults import LinkFault
 
 
 def build_checkers(
@@ -55,19 +58,41 @@ def build_checkers(
 # ── conditions ───────────────────────────────────────────────────────────────────────────────
 
 
+def _explain_frozen_condition(condition: Condition, view: ClusterView) -> str:
+    """Return an explanation if a condition's value rests on a count that can't be updated."""
+    names = {path.parts[2:] for path in condition.paths if path.parts[0] == "services"}
+    # A condition that also reads `healthy` compares the two views deliberately.
+    if ("running",) not in names or ("healthy",) in names or view.has_working_leader():
+        return ""
+    actual = condition.evaluate(build_engine_variables(view))
+    if actual == condition.evaluate(build_variables(view)):
+        return ""
+    return (
+        "the managers have no leader, so `running` is out of date: with the engines' count, the "
+        f"condition is {'true' if actual else 'false'}; use `healthy` to check the containers"
+    )
+
+
 class ConditionHoldsChecker(AlwaysChecker):
     """Checks that a condition is true (`always`, `at_end`) or false (`never`) during a window."""
+
+    _frozen_count = ""
 
     def evaluate(self, now: Instant) -> None:
         """Fail at the first instant at which the condition has the wrong value."""
         self.has_evaluated = True
         if self.verdict is not None:
             return
+        self._frozen_count = _explain_frozen_condition(self.check.condition, self.view)
         wanted = not isinstance(self.check, model.Never)
         if self.check.condition.evaluate(build_variables(self.view)) is not wanted:
             self.measured = not wanted
             message = f"{'false' if wanted else 'true'} at {seconds(now)}"
             self.decide("fail", now, "; ".join([message, *self._find_table_differences()]))
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the condition had the right value only in an outdated view."""
+        return self._frozen_count or super().explain_doubtful_pass()
 
     def _find_table_differences(self) -> Iterator[str]:
         """Yield the mismatches in the nodes' routing tables that the condition refers to."""
@@ -142,13 +167,22 @@ class NeverTrueChecker(ConditionHoldsChecker):
 class BecomesTrueChecker(StateChecker):
     """Checks that a condition becomes true by a deadline (`eventually`)."""
 
+    _frozen_count = ""
+
     def is_in_state(self) -> bool:
         """Return True if the condition holds."""
         return bool(self.check.condition.evaluate(build_variables(self.view)))
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the condition holds."""
-        return (now, "true after ") if self.is_in_state() else None
+        if not self.is_in_state():
+            return None
+        self._frozen_count = _explain_frozen_condition(self.check.condition, self.view)
+        return now, "true after "
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the condition had the right value only in an outdated view."""
+        return self._frozen_count or super().explain_doubtful_pass()
 
     def describe_failure(self) -> str:
 
@@ -181,6 +215,10 @@ class LeaderElectedChecker(EventuallyChecker):
     _counted_at: Instant | None = None
     """The time of the election that counts, as far as is known."""
     _message_before = ""
+    _doubt = ""
+    """The reason why the leader that needed no successor at the deadline may have needed one."""
+    _degraded_leader: tuple[str, int] | None = None
+    """That leader, if its quorum depended on degraded links, and the event count at the time."""
 
     def _list_elections(self) -> list[LeaderChange]:
         return [] if self.start is None else self.view.truth.list_leader_changes_since(self.start)
@@ -198,7 +236,26 @@ class LeaderElectedChecker(EventuallyChecker):
                 self.reported = False
             self.measured = self.margin = self._counted_at = None
             self.message = self._message_before
+        self._watch_degraded_leader(now)
         super().observe(now)
+
+    def _watch_degraded_leader(self, now: Instant) -> None:
+        """Doubt the pass if degraded links depose the leader after the deadline."""
+        if self._degraded_leader is None:
+            return
+        leader, event_count = self._degraded_leader
+        if self.view.action_results.event_count != event_count:
+            self._degraded_leader = None  # From now on, a later event can be the cause.
+        elif self.view.truth.leader != leader:
+            self._degraded_leader = None
+            self._doubt = (
+                f"no election was won by the deadline, but {leader} led over degraded links, "
+                f"and lost its leadership at {seconds(now)}"
+            )
+
+    def explain_doubtful_pass(self) -> str:
+        """Explain why the leader at the deadline doesn't prove that no election was needed."""
+        return self._doubt
 
     def outcome(self) -> ExpectationResult:
         """Return the result, and mention the first election that didn't count."""
@@ -242,12 +299,19 @@ class LeaderElectedChecker(EventuallyChecker):
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Pass if no election was needed."""
-        if self.view.has_working_leader():
-            since, leader = seconds(self.start or 0), self.view.truth.leader
-            message = f"no election was needed after {since}; {leader} is the leader"
-            self.decide("pass", now, message)
-        else:
+        view, leader = self.view, self.view.truth.leader
+        if not view.has_working_leader():
             super().on_deadline_missed(now)
+            return
+        since = seconds(self.start or 0)
+        self.decide("pass", now, f"no election was needed after {since}; {leader} is the leader")
+        if not view.reaches_quorum_without(leader, lambda fault: 2 * fault.loss >= WHOLE):
+            self._doubt = (
+                f"no election was won by the deadline, but {leader} reached a quorum only over "
+                "links that lost at least half of their messages"
+            )
+        elif not view.reaches_quorum_without(leader, lambda fault: fault != LinkFault()):
+            self._degraded_leader = leader, view.action_results.event_count
 
 
 class UpdateStateChecker(EventuallyChecker):

@@ -25,7 +25,9 @@ from simswarm.runner.expectations.checker import (
     format_duration_limit,
     seconds,
 )
+from simswarm.runner.expectations.rounding import format_seconds_near_limit
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.shortages import explain_forgotten_tasks
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.durations import LONGEST
@@ -179,7 +181,9 @@ class StabilityTracker:
             return f"{service.name} is not running on {', '.join(nodes)}"
         if running == service.desired:
             return f"{service.name} has more tasks than desired"
-        return f"{service.name} {running}/{service.desired}"
+        count = f"{service.name} {running}/{service.desired}"
+        forgotten = explain_forgotten_tasks(service)
+        return f"{count}: {forgotten}" if forgotten else count
 
     def _find_booting_nodes(self) -> list[str]:
         return [name for name, at in self._view.truth.booting.items() if at <= self.boots_until]
@@ -274,8 +278,9 @@ class ConvergedChecker(EventuallyChecker):
         began_after_start = self.start is not None and since > self.start
         if not (began_after_start and 0 < now - since < self.stable_for):
             return
+        lasted = format_seconds_near_limit(now - since, self.stable_for, is_minimum=True)
         description = (
-            f"first converged at {seconds(since)}, but that lasted only {seconds(now - since)} "
+            f"first converged at {seconds(since)}, but that lasted only {lasted} "
             f"of the {format_duration_limit(self.stable_for)} of `stable`"
         )
         # A new leader needs a moment to mark all nodes as unknown, which isn't a convergence.

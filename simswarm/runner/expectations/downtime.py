@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 
 from simswarm.runner.state.requests import FAILED, IN_FLIGHT, RequestLog, Span
@@ -31,17 +32,25 @@ class Downtime:
     """The start of the current outage, or None if the service is up."""
     longest: Duration = 0
     cause: str = ""
-    """The initial cause of the longest outage."""
+    """The cause that accounts for the largest part of the longest outage."""
     _current_cause: str = ""
+    _observed_at: Instant = 0
+    _time_by_cause: Counter[str] = field(default_factory=Counter)
+    """The parts of the current outage."""
 
     def observe(self, now: Instant, *, is_down: bool, cause: str = "") -> None:
         """Record whether the service is down at this time."""
-        if self.since is not None and now - self.since > self.longest:
-            self.longest, self.cause = now - self.since, self._current_cause
+        if self.since is not None:
+            self._time_by_cause[self._current_cause] += now - self._observed_at
+            if now - self.since > self.longest:
+                self.longest = now - self.since
+                self.cause, _ = self._time_by_cause.most_common(1)[0]
+        self._observed_at, self._current_cause = now, cause
         if not is_down:
             self.since = None
         elif self.since is None:
-            self.since, self._current_cause = now, cause
+            self.since = now
+            self._time_by_cause.clear()
 
 
 @dataclass(slots=True, eq=False)

@@ -235,7 +235,12 @@ def _depends_on_deployment(check: model.Check, deployment: Deployment) -> bool:
         case model.Converged(service=names):
             services = [None] if names is None else list(names)
         case model.Always() | model.Never() | model.Eventually():
-            paths = [path.parts for path in check.condition.paths if path.parts[0] == "services"]
+            # `has(services.NAME)` asks whether a service exists, so it needs no deployment.
+            paths = [
+                path.parts
+                for path in check.condition.paths
+                if path.parts[0] == "services" and len(path.parts) != 2
+            ]
             services = [parts[1] if len(parts) > 1 else None for parts in paths]
             tasks = [path.parts[1:2] for path in check.condition.paths if path.parts[0] == "tasks"]
             services += [name[0].rpartition(".")[0] if name else None for name in tasks]

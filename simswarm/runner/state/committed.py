@@ -19,16 +19,17 @@ not down.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from simswarm.docker.update_states import format_update_state, is_rollback_overwritten
+from simswarm.runner.state.addresses import count_free_addresses
 from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
-from simswarm.swarm.model.networks import extract_service_name
+from simswarm.swarm.model.networks import OVERLAY, Attachment, VirtualAddress, extract_service_name
 from simswarm.swarm.model.objects import (
     Cluster,
     Config,
@@ -41,6 +42,7 @@ from simswarm.swarm.model.objects import (
     TaskState,
     UpdateState,
     UpdateStatus,
+    is_terminal,
 )
 from simswarm.swarm.model.specs import (
     Availability,
@@ -200,6 +202,8 @@ class CommittedState:
     """The cluster object."""
     foreign_constraints: dict[tuple[str, str], None] = field(default_factory=dict)
     """Each service and constraint so far that has named an IP address or an unknown node ID."""
+    nodes_without_address: dict[str, str] = field(default_factory=dict)
+    """Network name → the first node that has started a task without having an address in it."""
     _node_ids: set[str] = field(default_factory=set)
     """The IDs of all nodes so far, including removed nodes."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
@@ -295,6 +299,23 @@ class CommittedState:
             if zone is not None:
                 counts[zone] += running
         return counts
+
+    def find_full_network(self, network_ids: Iterable[str]) -> Network | None:
+        """Return the first of these networks that has no free address, if there is one."""
+        holders: list[Attachment | VirtualAddress] = []
+        for node in self.nodes.values():
+            holders += node.node.attachments
+        for facts in self.services.values():
+            if facts.service.endpoint is not None:
+                holders += facts.service.endpoint.virtual_ips
+            for task in facts.tasks.values():
+                if not is_terminal(task.status.state):
+                    holders += task.networks
+        for id in network_ids:
+            network = self.networks.get(id)
+            if network and network.subnets and count_free_addresses(network, holders) <= 0:
+                return network
+        return None
 
     def commit(self, changes: Sequence[Change], now: Instant) -> None:
         """Apply the changes of one committed log entry."""
@@ -430,8 +451,24 @@ class CommittedState:
         state = task.status.state
         if state == TaskState.RUNNING and times.started is None:
             times.started = now
+            self._record_missing_node_address(task)
         elif state > TaskState.RUNNING and times.ended is None:
             times.ended = now
+
+    def _record_missing_node_address(self, task: Task) -> None:
+        """Record if a task has started although a full network had no address for its node."""
+        facts = self.nodes.get(task.node_id)
+        if facts is None or not task.networks:
+            return
+        attached = {attachment.network_id for attachment in facts.node.attachments}
+        missing = [
+            attachment.network_id
+            for attachment in task.networks
+            if attachment.driver == OVERLAY and attachment.network_id not in attached
+            if attachment.name not in self.nodes_without_address
+        ]
+        if missing and (network := self.find_full_network(missing)):
+            self.nodes_without_address[network.spec.name] = facts.node.name
 
     def _update_node_counters(self, task: Task, sign: int) -> None:
         node = self.nodes.get(task.node_id)

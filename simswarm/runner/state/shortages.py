@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.model.objects import STATE_NAMES, Task, TaskState
+from simswarm.swarm.model.objects import STATE_NAMES, Network, Task, TaskState
 
 _ENDED = {
     TaskState.COMPLETE: "has ended",
@@ -95,6 +96,8 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         if earlier and earlier[-1].status.state in _ENDED and not newest.status.error:
             summary += f", the previous task {_describe_state(view, earlier[-1], causes)}"
         parts.append(summary)
+        if _may_be_forgotten(service, newest):
+            parts.append(describe_forgotten_task(service.name))
         if idle[1:]:
             others = plural(len(idle) - 1, "other task doesn't", "other tasks don't")
             parts.append(f"{others} run either")
@@ -103,6 +106,22 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
     elif service.is_per_node and service.is_job and not service.wanted:
         parts.append("Swarm doesn't run a global job on a node that becomes eligible later")
     return "; ".join(parts) or "the managers haven't created the remaining tasks yet"
+
+
+def explain_forgotten_tasks(service: ServiceFacts) -> str:
+    """Return a remark with the remedy if the scheduler may have forgotten a task, or else ""."""
+    for task in service.tasks.values():
+        if _may_be_forgotten(service, task):
+            return f"{service.name}.{task.slot} is pending; {describe_forgotten_task(service.name)}"
+    return ""
+
+
+def _may_be_forgotten(service: ServiceFacts, task: Task) -> bool:
+    """Return True if a task waits for a node with an old spec, and no update will replace it."""
+    if task.node_id or task.status.state is not TaskState.PENDING or service.updating:
+        return False
+    is_outdated = (service.service.spec_version or 0) > (task.spec_version or 0)
+    return is_outdated and task.desired_state < TaskState.SHUTDOWN
 
 
 def _is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> bool:
@@ -120,10 +139,21 @@ def _format_name(view: ClusterView, service: ServiceFacts, task: Task) -> str:
     return f"{service.name}.{place}"
 
 
+def _find_exhausted_network(view: ClusterView, task: Task) -> Network | None:
+    """Return a network in which the task needs an address and none is free, if there is one."""
+    needed = [reference.target for reference in task.spec.networks]
+    endpoint = view.committed.services[task.service_id].service.endpoint
+    if endpoint is not None:  # Only the endpoint shows whether the task joins the ingress network.
+        needed += [address.network_id for address in endpoint.virtual_ips]
+    return view.committed.find_full_network(needed)
+
+
 def _describe_state(view: ClusterView, task: Task, causes: Mapping[str, str]) -> str:
     """Describe a task's state: `has failed on w1 (task: non-zero exit (1))`."""
     status, node = task.status, view.committed.node_name(task.node_id)
     why = status.error or causes.get(task.id, "")
+    if status.state is TaskState.NEW and (network := _find_exhausted_network(view, task)):
+        why = f"network {network.spec.name} has no free address"
     state = _ENDED.get(status.state, f"is {STATE_NAMES[status.state]}")
     state += f" on {node}" if node else ""
     if status.state is TaskState.RUNNING:

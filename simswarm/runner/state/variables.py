@@ -64,6 +64,13 @@ def build_variables(view: ClusterView) -> Mapping[str, Any]:
     return _build_lazy_mapping(_ROOT, view)
 
 
+def build_engine_variables(view: ClusterView) -> Mapping[str, Any]:
+    """Return the variables with the engines' count in place of each `services.NAME.running`."""
+    known, table = view.committed.services_by_name, {**_SERVICE, "running": _SERVICE["healthy"]}
+    services = LazyMapping(known, lambda name: _build_lazy_mapping(table, view, known[name]))
+    return _build_lazy_mapping({**_ROOT, "services": lambda _view, _: services}, view)
+
+
 def _build_lazy_mapping(
     table: Mapping[str, Compute], view: ClusterView, subject: object = None
 ) -> LazyMapping:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from simswarm.check.monitor import Monitor
 from simswarm.docker.addresses import NodeAddresses
@@ -24,6 +24,7 @@ from simswarm.swarm.model.objects import Network
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 from simswarm.worlds.sim.world import World
@@ -294,11 +295,24 @@ class ClusterView:
 
     def reaches_quorum(self, name: str) -> bool:
         """Return True if a manager is up and can talk to a quorum."""
+        return self._has_quorum_over(name, self._delivers_messages)
+
+    def reaches_quorum_without(self, name: str, is_excluded: Callable[[LinkFault], bool]) -> bool:
+        """Return True if a manager has a quorum even without the links with certain faults."""
+
+        def is_usable(source: str, target: str) -> bool:
+            fault = self._world.get_link_condition(source, target, "raft").fault
+            return self._delivers_messages(source, target) and not is_excluded(fault)
+
+        return self._has_quorum_over(name, is_usable)
+
+    def _has_quorum_over(self, name: str, is_usable: Callable[[str, str], bool]) -> bool:
         members = self.members
         up = [member for member in members if self.truth.is_functioning_manager(member)]
         if name not in up:
             return False
-        reachable = sum(peer == name or self.can_communicate(name, peer) for peer in up)
+        peers = [peer for peer in up if peer != name]
+        reachable = 1 + sum(is_usable(name, peer) and is_usable(peer, name) for peer in peers)
         return 2 * reachable > len(members)
 
     def choose_manager(self) -> str:

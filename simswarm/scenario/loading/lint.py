@@ -64,7 +64,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.swarm.model.versions import get_version_rules
 
-NO_EFFECT = "networks and ports have no effect without `traffic`: no requests are simulated"
+NO_EFFECT = "without `traffic`, no requests are simulated on the networks and ports"
 ON_SWITCHES = filter_action_keys(lambda action: "switches" in action.involves)
 
 

@@ -55,6 +55,7 @@ from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import find_unsupported_features
 from simswarm.scenario.loading.traefik import lint_traefik, list_routing_warnings
 from simswarm.scenario.loading.variables import (
+    describe_unused_variable,
     exclude_unused_variables,
     find_used_variables,
     read_variables,
@@ -75,6 +76,7 @@ from simswarm.scenario.text.files import (
     read_text,
     redact_unrecognized_file_errors,
 )
+from simswarm.scenario.text.setting_files import resolve_file_names
 from simswarm.scenario.text.settings import (
     FlagValue,
     SettingPathError,
@@ -140,7 +142,7 @@ def load_scenario(
             a colon followed by a space, or starts with `{`. Paths in the scenario are relative to
             its file, or to the current directory for YAML text.
         set: Values that override those in the file, keyed by path as for `--set`, such as
-            `{"cluster.managers": 5}`.
+            `{"cluster.managers": 5}`. Files that they name are relative to the current directory.
         runnable: If True, also refuse valid features that simswarm can't run yet.
 
     Returns:
@@ -415,8 +417,10 @@ class _Loader:
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
             scenario = apply_assumed_settings(scenario, find_missing_settings(scenario))
-        if is_valid and (routing := list_routing_warnings(reading.stacks, scenario)):
-            warnings = (*scenario.origin.warnings, *routing)
+        if is_valid:
+            unused = self._report_unused_variables(scenario)
+            routing = list_routing_warnings(reading.stacks, scenario)
+            warnings = (*scenario.origin.warnings, *routing, *unused)
             scenario = scenario.with_origin(replace(scenario.origin, warnings=warnings))
         return reading._replace(scenario=scenario), self._problems
 
@@ -437,6 +441,19 @@ class _Loader:
             return scenario
         used = find_used_variables(scenario.stack, scenario.events) | self._used_by_grid
         return exclude_unused_variables(scenario, self._from_files - used)
+
+    def _report_unused_variables(self, scenario: Scenario) -> list[str]:
+        """Report and return a warning for each variable that nothing uses, as after a typo."""
+        # Plans and sessions deploy further stacks, and so does an audit of a bare cluster.
+        if self._for_plan or self._is_interactive or not (scenario.stack or scenario.events):
+            return []
+        used = find_used_variables(scenario.stack, scenario.events) | self._used_by_grid
+        warnings = []
+        for name in scenario.env:
+            if name not in used:
+                warnings.append(describe_unused_variable(name, used))
+                self._report_problem("W227", warnings[-1], ("env", name))
+        return warnings
 
     def _register_env_files(self, settings: Settings) -> None:
         """Register the `--env-file` files as if the scenario listed them in `env_file`."""
@@ -466,9 +483,10 @@ class _Loader:
         for path, value in settings.items():
             flag_value = value if isinstance(value, FlagValue) else None
             try:
-                data, where = set_value(
-                    data, path, value if flag_value is None else flag_value.value
-                )
+                given = value if flag_value is None else flag_value.value
+                if (folder := self._named.scenario_folder) is not None:
+                    given = resolve_file_names(path, given, FilePath(), folder)
+                data, where = set_value(data, path, given)
             except SettingPathError as error:
                 if expands:
                     flag = "--set" if flag_value is None else flag_value.flag

@@ -295,7 +295,8 @@ class StackReader:
             text = text.replace("\r\n", "\n").replace("\r", "\n")
             self._files[name] = StackDocument(text, str(file), client_of(self._client.name))
         except UnreadableFileError as error:
-            hint = "" if named.folder is None else "paths are relative to the scenario file"
+            is_relative = named.folder is not None and not FilePath(name).is_absolute()
+            hint = "paths are relative to the scenario file" if is_relative else ""
             self._report_problem("E002", error.reason, path, hint)
             return None
         except ScenarioErrors as errors:

@@ -27,7 +27,7 @@ from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.docker.compose.variables import VariableUse
 from simswarm.docker.flags import BadValue
-from simswarm.files.problems import Problem
+from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
@@ -236,6 +236,13 @@ def find_used_variables(stacks: Iterable[Stack], events: Iterable[Event]) -> set
             case actions.Docker() as docker:
                 used |= find_command_variables(docker) - docker.env.keys()
     return used
+
+
+def describe_unused_variable(name: str, used: Iterable[str]) -> str:
+    """Return a warning that a variable has no effect, with a similar name from `used`."""
+    warning = f"no stack or command uses the variable '{name}', so its value has no effect"
+    hint = did_you_mean(name, sorted(used))
+    return f"{warning}: {hint}" if hint else warning
 
 
 def find_command_variables(action: actions.Docker) -> frozenset[str]:

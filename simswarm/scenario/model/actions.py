@@ -240,6 +240,16 @@ class Scale(RootModel[Mapping[str, Replicas]]):
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
+    @model_validator(mode="before")
+    @classmethod
+    def _check_names_are_keys(cls, data: object) -> object:
+        # Most other actions have a `service` key. With a number, it is a service of that name.
+        if isinstance(data, Mapping) and isinstance(name := data.get("service"), str):
+            replicas = data.get("replicas")
+            hint = f"write scale: {{{name}: {replicas if isinstance(replicas, int) else 3}}}"
+            raise invalid("E103", "'scale' maps service names to numbers of replicas", hint)
+        return data
+
     @model_validator(mode="after")
     def _check_has_effect(self) -> Self:
         if not self.root:
@@ -950,6 +960,14 @@ class Push(RootModel[Mapping[str, ImageChange]]):
     )
 
     model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _check_names_are_keys(cls, data: object) -> object:
+        if isinstance(data, Mapping) and isinstance(name := data.get("image"), str):
+            hint = f"write push: {{{name}: {{}}}}"
+            raise invalid("E103", "'push' maps image names to their settings", hint)
+        return data
 
     @model_validator(mode="after")
     def _check_tags(self) -> Self:

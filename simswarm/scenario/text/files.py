@@ -178,6 +178,11 @@ class NamedFiles:
         self._contents: dict[FilePath, str] = {}
 
     @property
+    def scenario_folder(self) -> FilePath | None:
+        """The directory of the scenario's own file, or None if it has no file."""
+        return None if self._scenario is None else self._scenario.parent
+
+    @property
     def is_untrusted(self) -> bool:
         """True if the scenario is untrusted, so errors must not reveal secrets or file content."""
         return self._confinement is not None

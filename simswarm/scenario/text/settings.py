@@ -158,6 +158,9 @@ def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> t
         hint = f"write {where} as a mapping in the file first"
         message = f"{where} is {describe_value(data)}, so it has no keys to set"
         raise SettingPathError(message, hint, prefix)
+    is_deploy_event = prefix[:1] == ("events",) and prefix[2:] == ("deploy",)
+    if is_deploy_event and rest[0] == "services" and "services" not in data:
+        rest = ["stack", *rest]  # The short form `deploy: ./stack.yml` doesn't show this key.
     if "stack" in prefix[-2:] and rest[0] == "services" and len(rest) > 1:
         rest = _resolve_service_path(data, rest, prefix)
     key, rest = _find_longest_matching_key(data, rest)

@@ -60,12 +60,13 @@ def test_a_stack_file_is_read_with_the_variables_of_later_settings(file):
 
 
 def test_a_later_stack_replaces_earlier_settings_in_it(file):
-    scenario = load_scenario(file, {REPLICAS: 2, "stack": "stack.yml"})
+    scenario = load_scenario(file, {REPLICAS: 2, "stack": str(file.with_name("stack.yml"))})
     assert scenario.stack[0].services[0].mode.replicas == 1
 
 
 def test_a_setting_overrides_the_last_of_several_stack_files(file):
-    scenario = load_scenario(file, {"stack": ["stack.yml", "more.yml"], REPLICAS: 2})
+    files = [str(file.with_name(name)) for name in ("stack.yml", "more.yml")]
+    scenario = load_scenario(file, {"stack": files, REPLICAS: 2})
     assert scenario.stack[0].services[0].mode.replicas == 2
 
 
@@ -88,3 +89,15 @@ def test_a_cell_that_never_begins_gives_the_reason(file):
     with pytest.raises(ValueError, match="no suitable node") as raised:
         table.quantile("converged")
     assert "longer" not in str(raised.value)
+
+
+def test_a_sweep_does_not_resume_after_a_file_in_its_grid_has_changed(file):
+    scenario, other = load_scenario(file), file.with_name("other.yml")
+    grid = {"stack": [str(other)]}
+    other.write_text(STACK)
+    before = plan(scenario, [1], grid).parameters
+    assert plan(scenario, [1], grid).parameters == before
+
+    other.write_text(STACK.replace('cpus: "1"', 'cpus: "0.5"'))
+
+    assert plan(scenario, [1], grid).parameters != before

@@ -18,6 +18,7 @@ from simswarm.runner.outcome.operations.durations import FOREVER, Durations, com
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, Verdict
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.state.addresses import count_free_addresses, count_usable_addresses
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import SECOND, Duration
@@ -29,7 +30,6 @@ from simswarm.swarm.model.networks import (
     Attachment,
     IpamConfig,
     VirtualAddress,
-    parse_subnet,
 )
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -55,8 +55,6 @@ from simswarm.swarm.store import Change, Deleted, Updated
 LONGEST_WAIT: Duration = 80 * SECOND
 """The maximum time to wait for a task operation. Simulating longer waits is too expensive."""
 FIRST_DYNAMIC_PORT = 30_000
-RESERVED_ADDRESSES = 3
-"""The number of unusable addresses per subnet: the network, broadcast and gateway addresses."""
 
 Obstacle = Verdict | Quirk | None
 
@@ -331,13 +329,10 @@ class TaskGoalCheck(GoalCheck):
             pool = "" if known.cluster is None else known.cluster.spec.address_pool
             is_plain = spec.addresses is None or spec.addresses == IpamConfig()
             return spec.ipv6 or spec.driver_name != OVERLAY or not is_plain or pool != ADDRESS_POOL
-        subnets = (parse_subnet(subnet.range or subnet.subnet) for subnet in network.subnets)
-        size = sum(
-            subnet.num_addresses - RESERVED_ADDRESSES for subnet in subnets if subnet is not None
-        )
         tasks = [task for task in self.history.tasks.values() if not is_terminal(task.status.state)]
         if self._may_overlook_free_addresses:
-            return len(tasks) + len(known.services) + len(known.nodes) >= size
+            demand = len(tasks) + len(known.services) + len(known.nodes)
+            return demand >= count_usable_addresses(network)
         others = (
             service.service.endpoint for service in known.services.values() if service is not facts
         )
@@ -356,7 +351,7 @@ class TaskGoalCheck(GoalCheck):
             ),
         ]
         own = 2  # the service's virtual address, and the task's
-        return sum(holder.network_id == network.id for holder in holders) + own > size
+        return count_free_addresses(network, holders) < own
 
     def _awaits_network_name(self, task: Task) -> bool:
         """Return True if a removed network on the task's node blocks a new one of that name."""

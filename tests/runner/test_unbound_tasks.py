@@ -1,0 +1,69 @@
+"""Reports name the tasks that are running but missing from DNS and the load balancer."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.analysis.sweep.notes import describe_run
+from simswarm.report.task_path.text import explain_task_path
+from simswarm.runner.state.unbound_tasks import UNBOUND_TASKS
+
+pytestmark = pytest.mark.slow
+
+SCENARIO = """
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    t:
+      image: t:1
+      networks: [default]
+      healthcheck: {test: [CMD, /hc], interval: 5s, start_period: 90s}
+      deploy: {placement: {constraints: [node.role==worker]}, update_config: {order: start-first}}
+images: {"t:2": {listen: 30s}}
+until: 150s
+expect:
+  - availability: {service: t, max_downtime: 10s}
+  - availability: {service: t, min: 1, during: 140s..end}
+events:
+"""
+INTERRUPTED_START = """
+  - {at: 1s, update: {service: t, image: "t:2"}}
+  - {at: 6s, crash: {target: m1, graceful: true}, for: 2s}
+"""
+
+
+@pytest.fixture(scope="module")
+def run():
+    return simswarm.run(SCENARIO + INTERRUPTED_START)
+
+
+def test_a_downtime_names_the_cause_that_lasted_longest(run):
+    assert "missing from DNS and the load balancer" in run.expectations[0].message
+
+
+def test_min_counts_a_healthy_unbound_task_and_the_run_notes_it(run):
+    assert run.expectations[1].verdict == "pass"
+    (note,) = (note for note in run.result["warnings"] if note.startswith(UNBOUND_TASKS))
+    assert "(t.1)" in note
+    assert "service update --force t" in note
+    assert UNBOUND_TASKS in describe_run(run.result)
+
+
+def test_a_forced_update_removes_the_note():
+    remedy = "  - {at: 60s, docker: service update --detach --force t}"
+    run = simswarm.run(SCENARIO + INTERRUPTED_START + remedy)
+    assert list(run.trace.records("task.unbound"))
+    assert UNBOUND_TASKS not in describe_run(run.result)
+
+
+def test_the_path_of_the_task_mentions_the_interrupted_start(run):
+    assert any("moby#35508" in line for line in explain_task_path(run.trace, "t.1"))
+
+
+def test_a_crash_is_a_different_cause_for_shrinking(run):
+    crashed = simswarm.run(SCENARIO + "  - {at: 1s, crash: w1}").expectations[0]
+    assert crashed.verdict == run.expectations[0].verdict == "fail"
+    assert crashed.cause != run.expectations[0].cause
