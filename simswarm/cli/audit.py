@@ -37,7 +37,14 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
-from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_secret_options
+from simswarm.cli.variables import (
+    ENV,
+    ENV_FILE,
+    build_variable_overrides,
+    parse_variable_options,
+    redact_secret_options,
+    warn_of_unused_variables,
+)
 from simswarm.files.userfiles import (
     OptionalOutput,
     check_outputs,
@@ -214,6 +221,7 @@ def audit(
     )
     older = [_parse_stack_argument(text) for text in against] if against else None
     audit_input, old, files = read_versions(arguments, older, options, warn)
+    _warn_of_unused_env(env, audit_input, old)
     if inspect_images:
         audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
     folder = out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
@@ -281,6 +289,12 @@ def _parse_stack_argument(text: str) -> StackArgument:
     if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
         name, files = "", text
     return StackArgument(split_file_list(files), name)
+
+
+def _warn_of_unused_env(env: Sequence[str] | None, new: AuditInput, old: AuditInput | None) -> None:
+    origins = (*new.origins, *(old.origins if old else ()))
+    used = {name for origin in origins for name in origin.variables}
+    warn_of_unused_variables("--env", env, parse_variable_options(env, None).keys() - used)
 
 
 def _inspect_images(audit_input: AuditInput) -> AuditInput:

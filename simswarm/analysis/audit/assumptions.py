@@ -101,6 +101,11 @@ def list_data_loss_assumptions(
                 f"the data of {name} is disposable: its command turns persistence off, so each "
                 "new task starts empty (* in the table)"
             )
+        elif setup.profiles[name].storage.is_database:
+            yield (
+                f"a task of {name} that starts without its data (* in the table) gets it back from "
+                "another replica or a backup"
+            )
         else:
             yield (
                 f"the files that a new task of {name} starts without are disposable (* in the "

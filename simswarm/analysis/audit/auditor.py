@@ -23,6 +23,11 @@ from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.readers import describe_doubtful_readers
+from simswarm.analysis.audit.checks.replication import (
+    describe_separate_databases,
+    list_replication_assumptions,
+)
+from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
 from simswarm.analysis.audit.experiments.jobs import Progress
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -164,6 +169,8 @@ class _AuditState:
         doubts = (
             *describe_doubtful_pins(results.setup, losing_data),
             *describe_doubtful_readers(results.setup),
+            *describe_unmounted_paths(results.setup),
+            *describe_separate_databases(results.setup),
         )
         effects = summarize_effects(results.setup, results.observations)
         reported = {
@@ -176,6 +183,7 @@ class _AuditState:
             input_assumptions=(
                 *list_input_assumptions(selected, excluded),
                 *list_data_loss_assumptions(results.setup, effects, reported),
+                *list_replication_assumptions(results.setup),
             ),
             routine_assumptions=(
                 *list_routine_assumptions(selected),

@@ -18,7 +18,7 @@ from simswarm.analysis.audit.checks.deploy import (
     describe_data_caveats,
     describe_data_doubts,
     describe_moved_mounts,
-    find_data_risks,
+    find_all_data_risks,
     find_moved_mount,
     is_placement_certain,
     is_refusal_certain,
@@ -329,6 +329,9 @@ def _list_unchecked_deploys(
     # A mistake in a constraint may be recent, and the data older.
     specs = old.audit_input.scenario.services
     never_ran -= {spec.name for spec in specs if find_constraint_mistake(spec)}
+    # A node that is absent now may have run the service before.
+    old_profiles = build_profiles(old.audit_input)
+    never_ran -= {name for name, profile in old_profiles.items() if profile.absent_nodes}
     versions = name_own_objects(*name_volumes_of_renamed_stacks(old.audit_input, new.audit_input))
     changes = pair_services(build_profiles(versions.old), build_profiles(versions.new))
     for name, change in changes.items():
@@ -353,7 +356,7 @@ def _describe_risk_to_data(change: Change, *, is_old_unknown: bool) -> str:
     old_data, new_data = before.storage.data, after.storage.data
     if find_abandoned_directories(old_data, new_data) or find_moved_mount(change):
         return "its storage changes"
-    for risk in find_data_risks(change):
+    for risk in find_all_data_risks(change):
         if not isinstance(risk, Caveat):
             return risk.cause
     if change.may_move_from_data:

@@ -19,7 +19,7 @@ from simswarm.swarm.model.specs import Mount
 _TUNING_OPTION = re.compile(r"driver_opts\.(o|type|.*(size|iops|throughput|repl).*)", re.IGNORECASE)
 """The driver options that don't select the storage behind a volume."""
 _PATH = re.compile(r"""(?:^|[=\s"',]|(?:sqlite3?|file):/*)(/[\w.-][\w./-]*)""")
-_NOT_DATA = re.compile(
+NOT_DATA = re.compile(
     r"(?<![a-z])(logs?|te?mp(dir)?|cache|conf(ig)?|certs?|sock(et)?|pid|bin|backups?)(?![a-z])"
     r"|\.(sh|py|js|rb|php|jar|ya?ml|toml|ini|pem|crt|key)$",
     re.IGNORECASE,
@@ -37,7 +37,7 @@ def check_data_access(change: Change) -> Iterator[DataRisk]:
     for directory in change.before.storage.data.persistent:
         if _may_write(change, directory):
             yield from _check_read_only(change, directory)
-    kept = [entry for entry in change.kept_directories if _may_write(change, entry)]
+    kept = list_written_directories(change)
     for directory in kept:
         yield from _check_driver(change, directory)
         yield from _check_covering_mounts(change, directory)
@@ -48,6 +48,11 @@ def check_data_access(change: Change) -> Iterator[DataRisk]:
         yield from _check_first_hostname(change)
     if kept and not any(directory.is_exact for directory in kept):
         yield from _check_path_settings(change, kept)
+
+
+def list_written_directories(change: Change) -> list[DataDirectory]:
+    """Return the kept directories in which the old version may have written data."""
+    return [entry for entry in change.kept_directories if _may_write(change, entry)]
 
 
 def is_now_read_only(change: Change, directory: DataDirectory) -> bool:
@@ -92,7 +97,7 @@ def _check_read_only(change: Change, old: DataDirectory) -> Iterator[DataRisk]:
     if old.is_exact or old.is_exclusive:
         effect = f"can't write its data in {old.path}"
         yield Loss(effect, cause, "volumes", "keep the mount writable", assumptions)
-    elif old.path.startswith("/etc/") or _NOT_DATA.search(old.path):
+    elif old.path.startswith("/etc/") or NOT_DATA.search(old.path):
         yield Caveat(f"{change.after.name} doesn't write to {old.path}, which is now read-only")
     else:
         yield Doubt(f"{cause}, and it is unknown whether the program writes to {old.path}")
@@ -140,7 +145,7 @@ def _check_covering_mounts(change: Change, old: DataDirectory) -> Iterator[DataR
             continue
         # Only the target tells what the files under the new mount are.
         is_data = classify_path(target) == "data"
-        if is_data and not _NOT_DATA.search(target.removeprefix(old.path)):
+        if is_data and not NOT_DATA.search(target.removeprefix(old.path)):
             yield Doubt(
                 f"the new mount at {target} hides any files that the {describe_location(old)} "
                 "has there"
@@ -211,19 +216,19 @@ def _check_path_settings(change: Change, kept: list[DataDirectory]) -> Iterator[
         if variable in old_variables or not _DATA_VARIABLE.match(variable):
             continue
         name, _, path = variable.partition("=")
-        if posixpath.normpath(path) not in after.values() and not _NOT_DATA.search(name):
+        if posixpath.normpath(path) not in after.values() and not NOT_DATA.search(name):
             yield Doubt(f"{name} now names {path}, which is on none of its data mounts")
 
 
 def _find_named_paths(profile: Profile) -> dict[str, str]:
     """Return the paths on data mounts that variables or arguments name, by their addresses."""
     container, paths = profile.spec.task.container, {}
-    settings = [text for text in container.env if not _NOT_DATA.search(text.partition("=")[0])]
+    settings = [text for text in container.env if not NOT_DATA.search(text.partition("=")[0])]
     settings.append(container.options.directory)
     for setting in (*settings, *container.command[1:], *container.args):
         for path in map(posixpath.normpath, _PATH.findall(setting)):
             for directory in profile.storage.data.persistent:
                 below = path.removeprefix(directory.path.rstrip("/"))
-                if is_inside(path, directory.path) and not _NOT_DATA.search(below):
+                if is_inside(path, directory.path) and not NOT_DATA.search(below):
                     paths[directory.location.address + below] = path
     return paths

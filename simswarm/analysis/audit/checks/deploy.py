@@ -16,6 +16,8 @@ from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, L
 from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
 from simswarm.analysis.audit.checks.persistence import check_persistence
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
+from simswarm.analysis.audit.checks.replication import check_added_tasks
+from simswarm.analysis.audit.checks.settings import check_settings
 from simswarm.analysis.audit.checks.upgrades import (
     VersionChange,
     build_refusing_image,
@@ -195,10 +197,21 @@ def find_data_risks(change: Change) -> list[DataRisk]:
     return list(dict.fromkeys((*check_data_access(change), *check_persistence(change))))
 
 
+def find_all_data_risks(change: Change) -> list[DataRisk]:
+    """Return the specific risks to the data, and those that follow from the general rules."""
+    specific = find_data_risks(change)
+    general = list(check_settings(change))
+    has_verdict = any(not isinstance(risk, Caveat) for risk in specific)
+    if has_verdict or _find_abandoned_directory(change):
+        # A vaguer doubt would repeat the reason, and remain after the finding is accepted.
+        general = [risk for risk in general if isinstance(risk, Caveat)]
+    return [*specific, *general, *check_added_tasks(change)]
+
+
 def describe_data_doubts(transition: Transition) -> Iterator[str]:
     """Yield a "not checked" line for each change whose effect on the data is unknown."""
     for name, change in transition.changes.items():
-        for risk in find_data_risks(change):
+        for risk in find_all_data_risks(change):
             if isinstance(risk, Doubt):
                 yield f"whether {name} can use its data after this deploy: {risk.cause}"
 
@@ -206,7 +219,7 @@ def describe_data_doubts(transition: Transition) -> Iterator[str]:
 def describe_data_caveats(transition: Transition) -> Iterator[str]:
     """Yield an assumption for each change that is usually harmless to the data."""
     for change in transition.changes.values():
-        for risk in find_data_risks(change):
+        for risk in find_all_data_risks(change):
             if isinstance(risk, Caveat):
                 yield f"assumed: {risk.assumption}"
 

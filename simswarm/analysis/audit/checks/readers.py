@@ -28,7 +28,9 @@ class _Reading(NamedTuple):
     @property
     def nodes(self) -> list[str]:
         """The nodes that have the data."""
-        return list(dict.fromkeys(node for writer in self.writers for node in writer.nodes))
+        return list(
+            dict.fromkeys(node for writer in self.writers for node in writer.eligible_nodes)
+        )
 
     @property
     def writer_names(self) -> str:
@@ -39,7 +41,7 @@ class _Reading(NamedTuple):
 def list_reader_probes(setup: Setup) -> Iterator[Probe]:
     """Yield a probe for each service that can run on a node without the data that it reads."""
     for reading in _list_readings(setup):
-        can_leave = not set(reading.reader.nodes) <= set(reading.nodes)
+        can_leave = not set(reading.reader.eligible_nodes) <= set(reading.nodes)
         if can_leave and not _depends_on_assumed_labels(setup, reading):
             yield _build_probe(reading)
 
@@ -62,7 +64,10 @@ def _list_readings(setup: Setup) -> Iterator[_Reading]:
             continue  # A global service, such as a log shipper, reads whatever each node has.
         for data in reader.storage.read:
             writers = tuple(writer for writer in profiles if data in writer.storage.local)
-            can_move = any(writer.tasks < len(writer.nodes) for writer in writers)
+            can_move = any(
+                writer.is_replicated and writer.tasks < len(writer.eligible_nodes)
+                for writer in writers
+            )
             if writers and not can_move and data not in reader.storage.local:
                 yield _Reading(reader, data, writers)
 
@@ -70,7 +75,7 @@ def _list_readings(setup: Setup) -> Iterator[_Reading]:
 def _depends_on_assumed_labels(setup: Setup, reading: _Reading) -> bool:
     """Return True if only assumed labels decide whether a pinned reader is with the writers."""
     reader = reading.reader
-    if len(reader.nodes) > 1 or len(setup.nodes) == 1:
+    if len(reader.eligible_nodes) > 1 or len(setup.audit_input.scenario.cluster.machines) == 1:
         return False
     own = set(parse(reader.spec.task.placement.constraints))
     if any(set(parse(writer.spec.task.placement.constraints)) <= own for writer in reading.writers):
@@ -105,4 +110,5 @@ def _build_probe(reading: _Reading) -> Probe:
         fix_description=advice,
         other_services=tuple(writer.name for writer in reading.writers),
         events=({"pause_node": reading.nodes}, {"update": {"service": name, "force": True}}),
+        needs_absent_nodes=bool(reading.reader.absent_nodes),
     )

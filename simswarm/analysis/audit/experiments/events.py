@@ -31,6 +31,21 @@ def format_release_image_name(setup: Setup, release: Experiment) -> str:
     return f"{repository(image)}:{release.kind}-release"
 
 
+def needs_absent_nodes(setup: Setup, experiment: Experiment) -> bool:
+    """Return True if an experiment runs with the drained, paused and crashed nodes back in use.
+
+    Their absence is temporary, so it must not hide what happens to data when a task moves.
+    """
+    match experiment:
+        case Release(kind="relocated"):
+            return True
+        case Partition(service):
+            return len(setup.profiles[service].nodes) == 1
+        case Probe():
+            return experiment.needs_absent_nodes
+    return False
+
+
 def build_events(setup: Setup, experiment: Experiment) -> Iterator[Json]:
     """Yield the events of an experiment. Its fault has the id `FAULT`."""
     start = {"id": FAULT, "at": format_duration(setup.first_event_time)}
@@ -90,21 +105,26 @@ def build_events(setup: Setup, experiment: Experiment) -> Iterator[Json]:
 
 def _build_partition_events(setup: Setup, service: str, node: str) -> Iterator[Json]:
     if setup.profiles[service].tasks == 1:
-        yield from _build_placement_events(setup, [node], [service])
+        is_back = needs_absent_nodes(setup, Partition(service, node))
+        returned = setup.profiles[service].absent_nodes if is_back else ()
+        yield from _build_placement_events(setup, [node], [service], returned)
     at = setup.first_event_time + _estimate_move_time(setup, [service]) + 5 * SECOND
     duration = format_duration(PARTITION_TIME + (setup.profiles[service].restart.delay or 0))
     yield {"id": FAULT, "at": format_duration(at), "partition": [[node]], "for": duration}
 
 
 def _build_placement_events(
-    setup: Setup, nodes: Sequence[str], services: Sequence[str]
+    setup: Setup, nodes: Sequence[str], services: Sequence[str], returned: Sequence[str] = ()
 ) -> Iterator[Json]:
-    """Yield events that force services onto the given nodes, by pausing all other nodes."""
+    """Yield events that force services onto the given nodes, by pausing all other nodes.
+
+    `returned` are the absent nodes that are available in this experiment.
+    """
     if not services:
         return
     at, others = (
         format_duration(setup.first_event_time),
-        [node for node in setup.nodes if node not in nodes],
+        [node for node in (*setup.nodes, *returned) if node not in nodes],
     )
     yield {
         "at": at,

@@ -50,7 +50,7 @@ def list_experiments(setup: Setup) -> list[Experiment]:
         if name in setup.audit_input.missing.unchecked_services:
             continue
         experiments += [Release(name, "broken"), Release(name, "good")]
-        has_spare_node = profile.tasks < len(profile.nodes) + len(profile.absent_nodes)
+        has_spare_node = profile.tasks < len(profile.eligible_nodes)
         if profile.storage.local and profile.is_replicated and has_spare_node:
             experiments.append(Release(name, "relocated"))
         if profile.has_health_check:
@@ -101,7 +101,7 @@ def list_patch_retries(setup: Setup, blocked_observation: Observation) -> Iterat
 
 def _choose_node_to_isolate(setup: Setup, profile: Profile) -> str | None:
     """Return a node whose partition could leave two writers on a service's data, if any."""
-    can_fail_over = profile.is_replicated and len(profile.nodes) > 1
+    can_fail_over = profile.may_move and bool(profile.nodes)
     data = profile.storage.data
     if not can_fail_over or find_directory_shared_in_failover(data) is None:
         return None

@@ -40,6 +40,8 @@ class Probe:
     """The requests to send, if any."""
     duration: Duration = field(default=0, compare=False)
     """The least time for which the run continues after the events."""
+    needs_absent_nodes: bool = False
+    """True if the nodes that are drained, paused or down for now are available in this probe."""
 
     def build_events(self, start: Duration) -> list[Json]:
         """Return the scenario's events. The first is the experiment's fault."""

@@ -9,7 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import assert_never
 
-from simswarm.analysis.audit.experiments.events import build_events, format_release_image_name
+from simswarm.analysis.audit.experiments.events import (
+    build_events,
+    format_release_image_name,
+    needs_absent_nodes,
+)
 from simswarm.analysis.audit.experiments.evidence import (
     ExpectedDrains,
     ExpectedIsolation,
@@ -137,9 +141,7 @@ def build_scenario(setup: Setup, experiment: Experiment) -> Json:
         flow, on_route = experiment.flow, experiment.applications
     if isinstance(experiment, MemoryTest):
         experiment = experiment.fault
-    node_states = setup.audit_input.node_states
-    if isinstance(experiment, Release) and experiment.kind == "relocated":
-        node_states = ()
+    node_states = () if needs_absent_nodes(setup, experiment) else setup.audit_input.node_states
     parts = {
         "seed": experiment.seed if isinstance(experiment, Crash) else 1,
         "begin": "converged",

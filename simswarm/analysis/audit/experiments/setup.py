@@ -50,7 +50,7 @@ class Setup:
             return []
         volumes = self.audit_input.scenario.cluster.existing.volumes
         known = [volumes[data.name] for data in profile.storage.local if data.name in volumes]
-        eligible = (*profile.nodes, *profile.absent_nodes)
+        eligible = profile.eligible_nodes
         return [node for node in eligible if known and all(node in nodes for nodes in known)]
 
     @property

@@ -285,7 +285,8 @@ def _place_on_pinned_nodes(old: AuditInput, pinned: Collection[Change]) -> Audit
 
 def _describe_pins(pinned: Collection[Change], new: AuditInput) -> Iterator[str]:
     for change in pinned:
-        is_certain = new.is_cluster_known and len(change.common_nodes) == len(change.before.nodes)
+        keeps_all_nodes = set(change.before.eligible_nodes) <= set(change.after.eligible_nodes)
+        is_certain = new.is_cluster_known and keeps_all_nodes
         if not is_certain:
             yield (
                 f"assumed: the data of {change.after.name} is on the node with "

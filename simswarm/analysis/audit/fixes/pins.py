@@ -64,7 +64,10 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
             f"make {data_nodes[0]}, which has the data, available again, and pin the service to it"
         )
     if profile.tasks == 1 and profile.may_run_once:
-        return Proposal(f"{IF_SERVER}: pin it to the node that has its data (docker service ps)")
+        return Proposal(
+            f"{IF_SERVER}: pin it to the node that has its data (docker service ps); to get a "
+            "tested pin, declare the one-off commands (audit.one_shot), even as []"
+        )
     if profile.tasks == 1 and profile.quorum:
         return Proposal(
             "pin each member to its own node: the one that runs it now (docker service ps)"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 
 from simswarm.analysis.audit.fixes.changes import Changes
@@ -73,10 +74,26 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
     else:
         remarks += ["This file contains no fix, so you don't need to deploy it."]
     remarks += format_manual_edits(changes, [origin])
+    remarks += _format_remaining_data_findings(report, origin)
     lines = [f"# {' '.join(line.splitlines())}" for line in remarks]
     if origin.version is not None:
         lines.append(f'version: "{origin.version}"')
     return "\n".join((*lines, *format_yaml_block({"services": services}))) + "\n"
+
+
+def _format_remaining_data_findings(report: Report, origin: StackOrigin) -> Iterator[str]:
+    """Yield the data findings without a fix, so that the file doesn't seem to protect all data."""
+    entries = [
+        entry
+        for entry in report.entries
+        if entry.finding.severity == "data" and entry.finding.service in origin.keys
+        if entry.fix is None and not entry.accepted
+    ]
+    if entries:
+        yield "This file doesn't fix these risks to data; resolve them manually:"
+    for entry in entries:
+        yield f"  {entry.finding.message}"
+        yield from textwrap.wrap(entry.advice, 96, initial_indent="    ", subsequent_indent="    ")
 
 
 def format_yaml_block(data: Json, indent: str = "") -> Iterator[str]:

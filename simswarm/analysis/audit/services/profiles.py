@@ -84,9 +84,14 @@ class Profile:
         return not self.is_replicated and not self.nodes
 
     @property
+    def eligible_nodes(self) -> tuple[str, ...]:
+        """The nodes that satisfy the service's placement constraints, available or not."""
+        return (*self.nodes, *self.absent_nodes)
+
+    @property
     def may_move(self) -> bool:
         """True if a task can be replaced on another node, now or once an absent node is back."""
-        return self.is_replicated and len(self.nodes) + len(self.absent_nodes) > 1
+        return self.is_replicated and len(self.eligible_nodes) > 1
 
     @property
     def is_pinned_by_name(self) -> bool:

@@ -222,7 +222,9 @@ def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_pa
 
 def write_override(directory, service=DB):
     audit_input = subject_of(directory, {"app": service})
-    report = SimpleNamespace(name="stack", changes=propose(audit_input, ["data-left-behind"]))
+    report = SimpleNamespace(
+        entries=(), name="stack", changes=propose(audit_input, ["data-left-behind"])
+    )
     text = format_override_file(report, audit_input.origins[0], "deploy", {})
     (directory / "fixes.yml").write_text(text)
     return read_earlier_override(directory / "fixes.yml")
