@@ -131,8 +131,8 @@ def _print_explanation(explanation: Explanation) -> None:
         print_text("  that is the managers' view; the container is gone")
     for other in explanation.others:
         print_text(
-            f"  this slot also has the task {other.id[:SHORT_ID_LENGTH]}, which is {other.state} "
-            "in the managers' view"
+            f"  this slot also has the task {other.id[:SHORT_ID_LENGTH]}, which was last "
+            f"reported as {other.state}"
         )
     print_text("", *format_task_path(explanation.path), "")
     decision = explanation.decision

@@ -289,10 +289,17 @@ def load_live_scenario(
     Raises:
         ScenarioErrors: The scenario is invalid, or uses unsupported features.
     """
+    from simswarm.live.docker_swarm.ipvs import check_without_ipvs
     from simswarm.live.support import check_live_support
 
     reading = _read_live_scenario(file, settings)
-    return reading.scenario, check_live_support(reading, options, has_image)
+    scenario, problems = reading.scenario, check_live_support(reading, options, has_image)
+    if options.kind != "docker" or any(problem.is_error for problem in problems):
+        return scenario, problems
+    # Probing the machines starts containers, so it is done only if the answer matters.
+    if any(check_without_ipvs(scenario)) and _check_backend(scenario, options)["lacks_ipvs"]:
+        problems = check_live_support(reading, options, has_image, lacks_ipvs=True)
+    return scenario, problems
 
 
 def _read_live_scenario(file: str, settings: dict[str, Any]) -> Reading:

@@ -12,10 +12,12 @@ Targets are defined in `target.py`, output is printed by `cli/hunt.py`, and work
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from dataclasses import asdict, dataclass, field
+from itertools import takewhile
 from pathlib import Path
 
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, UNKNOWN, Outcome
@@ -38,6 +40,8 @@ class Chunk:
     count: int
     stop: bool = True
     """True to stop at the first violation."""
+    deadline: float = math.inf
+    """The Unix time after which no run starts; monotonic clocks differ between machines."""
 
 
 @dataclass
@@ -90,7 +94,9 @@ def run_chunk(chunk: Chunk) -> Totals:
     """Run the seeds of a chunk and return their totals. This function runs in a worker."""
     totals = Totals()
     begun = time.process_time()
-    for seed, outcome in chunk.target.run_seeds(range(chunk.first, chunk.first + chunk.count)):
+    seeds = range(chunk.first, chunk.first + chunk.count)
+    timely_seeds = takewhile(lambda _: time.time() < chunk.deadline, seeds)
+    for seed, outcome in chunk.target.run_seeds(timely_seeds):
         totals.add_run(seed, outcome)
         if totals.failed and chunk.stop:
             break
@@ -135,6 +141,8 @@ class FinishedSeeds:
 
     def add(self, chunk: Chunk, totals: Totals) -> None:
         """Record a job's statistics, and mark the seeds that it actually ran as finished."""
+        if not totals.runs:  # The job began after its deadline.
+            return
         self._chunks[chunk.first] = totals.runs
         self.totals.add(totals)
         if self._journal is not None:
@@ -218,7 +226,7 @@ class Search:
         self, workers: Executor, count: int, on_totals: Callable[[Totals], None] | None = None
     ) -> None:
         """Run seeds in parallel until a violation is found, or the seeds or time run out."""
-        began = time.monotonic()
+        deadline = math.inf if self.budget is None else time.time() + self.budget
         remaining_chunks = self.done.iter_remaining_ranges(self.first, self.last, self.target.chunk)
         running: dict[Future[Totals], Chunk] = {}
         is_out_of_time = False
@@ -226,7 +234,7 @@ class Search:
             for _ in range(0 if is_out_of_time else count + QUEUED_CHUNKS - len(running)):
                 seeds = next(remaining_chunks, None)
                 if seeds is not None:
-                    chunk = Chunk(self.target, *seeds, stop=not self.keep_going)
+                    chunk = Chunk(self.target, *seeds, stop=not self.keep_going, deadline=deadline)
                     running[workers.submit(run_chunk, chunk)] = chunk
             if not running:
                 return
@@ -237,7 +245,7 @@ class Search:
                 self.done.add(running.pop(future), totals)
             if on_totals is not None:
                 on_totals(self.totals)
-            is_out_of_time = self.budget is not None and time.monotonic() - began > self.budget
+            is_out_of_time = time.time() >= deadline
             for future in [future for future in running if is_out_of_time and not future.running()]:
                 del running[future]
 

@@ -40,6 +40,7 @@ MIN_RUNS_FOR_INTERVAL = 6
 """With fewer runs, even their whole range contains the median with a probability below 95 %."""
 NOTE_HEIGHT = 11
 """The height of a line of notes above the plot, in points."""
+NOTE_FONT_SIZE = 8
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
 AXIS_WIDTH = 420
@@ -86,8 +87,8 @@ def plot_percentile_band(
         points = {places[value]: curve[value] for value in places if value in curve}
         _draw_ranges(axes, number, points, is_ordered=scale is not None)
         _draw_medians(axes, name, number, points, top, is_ordered=scale is not None)
-        if any(sample.describe_unknown() for sample in points.values()):
-            _annotate_unknown_runs(axes, number, points, note_lines)
+        for notes_on_line in _arrange_notes(points, places):
+            _annotate_unknown_runs(axes, number, notes_on_line, note_lines)
             note_lines += 1
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
     axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
@@ -152,12 +153,13 @@ def _do_labels_fit(places: Mapping[str, float]) -> bool:
     return True
 
 
-def _measure_label(label: str) -> float:
-    """Return the width of a tick label, in points."""
+def _measure_label(label: str, font_size: float | None = None) -> float:
+    """Return the width of a label in points, by default in the font size of a tick label."""
     from matplotlib.font_manager import FontProperties
     from matplotlib.textpath import text_to_path
 
-    width, _, _ = text_to_path.get_text_width_height_descent(label, FontProperties(), ismath=False)
+    font = FontProperties(size=font_size)
+    width, _, _ = text_to_path.get_text_width_height_descent(label, font, ismath=False)
     return width
 
 
@@ -216,24 +218,45 @@ def _draw_medians(
             axes.vlines(position, min(low, top), min(high, top), color=colour, linewidth=1.2)
 
 
-def _annotate_unknown_runs(
-    axes: Axes, number: int, points: Mapping[float, Sample], line: int
-) -> None:
+def _arrange_notes(
+    points: Mapping[float, Sample], places: Mapping[str, float]
+) -> list[dict[float, str]]:
+    """Return a curve's notes by position, spread over as many lines as avoid an overlap."""
+    transform = log if _is_logarithmic(places) else float
+    extent = transform(max(places.values())) - transform(min(places.values())) or 1.0
+    lines: list[dict[float, str]] = []
+    right_edges: list[float] = []
+    for position, sample in points.items():
+        note = ", ".join(sample.describe_unknown())
+        if not note:
+            continue
+        center = AXIS_WIDTH * transform(position) / extent
+        half_width = (_measure_label(note, NOTE_FONT_SIZE) + LABEL_GAP) / 2
+        free = (line for line, edge in enumerate(right_edges) if edge <= center - half_width)
+        line = next(free, len(lines))
+        if line == len(lines):
+            lines.append({})
+            right_edges.append(-inf)
+        lines[line][position] = note
+        right_edges[line] = center + half_width
+    return lines
+
+
+def _annotate_unknown_runs(axes: Axes, number: int, notes: Mapping[float, str], line: int) -> None:
     """Write a curve's numbers of runs without an exact value on a line above the plot."""
     colour, _ = get_line_style(number)
-    for position, sample in points.items():
-        if note := ", ".join(sample.describe_unknown()):
-            axes.annotate(
-                note,
-                (position, 1),
-                (0, 2 + NOTE_HEIGHT * line),
-                xycoords=("data", "axes fraction"),
-                textcoords="offset points",
-                color=colour,
-                fontsize=8,
-                ha="center",
-                va="bottom",
-            )
+    for position, note in notes.items():
+        axes.annotate(
+            note,
+            (position, 1),
+            (0, 2 + NOTE_HEIGHT * line),
+            xycoords=("data", "axes fraction"),
+            textcoords="offset points",
+            color=colour,
+            fontsize=NOTE_FONT_SIZE,
+            ha="center",
+            va="bottom",
+        )
 
 
 def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:

@@ -1,14 +1,19 @@
 """Adds the outages of traffic flows to the story: one line for each cause, and one for recovery.
 
-Outages are detected in `runner/outages.py`. A single request is explained in `request.py`.
+Outages are detected in `runner/outages.py`, which ends one after a few seconds without a failure.
+If only some requests fail, such a gap can be chance; the story then reports a single outage.
+
+A single request is explained in `request.py`.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.report.failure_causes import CauseDescriber
 from simswarm.report.outage_times import OutageDater
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -17,16 +22,44 @@ from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
 MIN_QUIET_TIME: Duration = SECOND
 """The shortest time without failures that is worth reporting for an outage that hasn't ended."""
+MIN_CHANCE = 0.01
+"""A gap between failures is attributed to chance if it is at least this probable."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Recovery:
+    """The reported end of an outage, which is withdrawn if the outage turns out to continue."""
+
+    at: Instant
+    text: str
+    began: Instant
+    failed: int
+    failures: Counter[str]
+    reported_causes: list[str]
+
+    def is_chance(self, until: Instant, interval: Duration) -> bool:
+        """Return True if the outage's share of failures explains a gap that lasts to `until`."""
+        if not interval or self.at - self.began <= self.failed * interval:
+            return False
+        share = self.failed * interval / (self.at - self.began)
+        successes = (until - self.at) / interval
+        # Each failure of the outage was an opportunity for such a gap to begin.
+        chance: float = self.failed * (1 - share) ** successes
+        return chance >= MIN_CHANCE
 
 
 class OutageNarrator:
     """Converts `traffic.state` records to story lines."""
 
     def __init__(
-        self, add_line: Callable[[Instant, str, str], None], scenario: Scenario | None
+        self,
+        add_line: Callable[[Instant, str, str], None],
+        remove_line: Callable[[Instant, str], None],
+        scenario: Scenario | None,
     ) -> None:
-        """Store the callback `add_line`, which takes a time, a sentence and an event id."""
-        self._add_line = add_line
+        """Store the callbacks, which take a time and a sentence; `add_line` also an event id."""
+        self._add_line, self._remove_line = add_line, remove_line
+        self._causes = CauseDescriber()
         self._scenario = scenario
         self._dater = OutageDater(scenario)
         self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
@@ -37,11 +70,22 @@ class OutageNarrator:
         """Maps each flow to the start time of its current outage."""
         self._last_failures: dict[str, TraceRecord] = {}
         """Maps each flow to the latest `request.failed` record of its current outage."""
+        self._recoveries: dict[str, _Recovery] = {}
+        """Maps each flow without a current outage to the end of its last one."""
+        self._before_gap: dict[str, tuple[int, Instant]] = {}
+        """Maps each flow whose outage has resumed to its earlier failures and the gap's end."""
+        self._changed_at: Instant = 0
+
+    def note_change(self, t: Instant) -> None:
+        """Record that something happened in the swarm, which may explain a gap between failures."""
+        self._changed_at = t
 
     def on_record(self, record: TraceRecord) -> None:
-        """Process a record of one of the `OUTAGE_KINDS`."""
+        """Process one record of any kind."""
+        self._causes.on_record(record)
         if record.kind == "request.failed":
-            self._failures[record.get("flow")][record.get("cause") or record.get("error")] += 1
+            cause = self._causes.describe(record) or record.get("error")
+            self._failures[record.get("flow")][cause] += 1
             self._last_failures[record.get("flow")] = record
         if (change := self._dater.on_record(record)) is not None:
             self._report_change(change.record, change.at)
@@ -62,33 +106,52 @@ class OutageNarrator:
     def _report_change(self, record: TraceRecord, since: Instant) -> None:
         """Add a story line when an outage starts, gains a new cause, or ends."""
         flow = record.get("flow")
-        subject, reported = _describe_flow(record), self._reported_causes[flow]
-        began = self._began.setdefault(flow, since)
+        self._began.setdefault(flow, since)
         if record.get("state") == "ok":
-            summary = _describe_failed_requests(record, since - began)
-            failures = self._failures.pop(flow, None)
-            if failures and reported:
-                main_cause, count = failures.most_common(1)[0]
-                if count > failures[reported[0]]:
-                    summary += f"; most frequent cause ({count}): {main_cause}"
-            reported.clear()
-            del self._began[flow]
-            self._last_failures.pop(flow, None)
-            self._add_line(since, f"{subject} succeed again: {summary}", "")
+            self._report_recovery(record, since)
             return
         error = record.get("message")
-        cause = record.get("cause") or error
+        cause = self._causes.describe(record) or error
+        self._resume_after_chance_gap(flow, cause, since)
+        reported = self._reported_causes[flow]
         if cause not in reported:
             reported.append(cause)
             why = error if cause == error else f"{cause} ({error})"
             if cause == ALL_DROPPED:
                 why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
-            self._add_line(since, f"{subject} fail: {why}", "")
+            self._add_line(since, f"{_describe_flow(record)} fail: {why}", "")
+
+    def _report_recovery(self, record: TraceRecord, at: Instant) -> None:
+        flow = record.get("flow")
+        began, reported = self._began.pop(flow), self._reported_causes.pop(flow, [])
+        failed_earlier, resumed = self._before_gap.pop(flow, (0, began))
+        failed = failed_earlier + record.get("failed")
+        duration = (resumed - began) / SECOND + record.get("duration")
+        summary = _describe_failed_requests(failed, duration, at - began)
+        failures = self._failures.pop(flow, Counter())
+        if failures and reported:
+            main_cause, count = failures.most_common(1)[0]
+            if count > failures[reported[0]]:
+                summary += f"; most frequent cause ({count}): {main_cause}"
+        self._last_failures.pop(flow, None)
+        text = f"{_describe_flow(record)} succeed again: {summary}"
+        self._recoveries[flow] = _Recovery(at, text, began, failed, failures, reported)
+        self._add_line(at, text, "")
+
+    def _resume_after_chance_gap(self, flow: str, cause: str, at: Instant) -> None:
+        """Continue the flow's last outage if nothing but chance separates it from a new failure."""
+        last, interval = self._recoveries.pop(flow, None), self._dater.get_request_interval(flow)
+        if last is None or cause not in last.failures or self._changed_at > last.at - interval:
+            return
+        if last.is_chance(at, interval):
+            self._remove_line(last.at, last.text)
+            self._began[flow], self._before_gap[flow] = last.began, (last.failed, at)
+            self._failures[flow].update(last.failures)
+            self._reported_causes[flow] = [*last.reported_causes, cause]
 
 
-def _describe_failed_requests(record: TraceRecord, length: Duration) -> str:
-    """Describe how many requests failed in an outage that lasted for `length`."""
-    failed, duration = record.get("failed"), record.get("duration")
+def _describe_failed_requests(failed: int, duration: float, length: Duration) -> str:
+    """Describe the failed requests, sent within `duration` seconds, of an outage of `length`."""
     if not duration:
         return f"{failed} failed"
     if duration > length / SECOND + 1:  # long requests that were open when it began

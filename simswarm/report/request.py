@@ -11,7 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.report.failure_causes import CONTAINER_KINDS, CauseDescriber
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
 Record = Mapping[str, Any]
@@ -37,6 +40,8 @@ def explain_request(
     if not own:
         return None
     *calls, request = own
+    if request["error"] and request["cause"]:
+        request = {**request, "cause": _describe_cause(records, request)}
     lines = [_format_request_summary(request, scenario)]
     if not calls and request["node"]:
         lines.append(f"request entered at {request['node']}, {ROUTE_DESCRIPTIONS[request['via']]}")
@@ -48,6 +53,19 @@ def explain_request(
     if len(calls) > MAX_CALLS:
         lines.append(f"and {len(calls) - MAX_CALLS} more calls")
     return lines
+
+
+def _describe_cause(records: Sequence[Record], request: Record) -> str:
+    causes = CauseDescriber()
+    for record in records:
+        if record["kind"] in CONTAINER_KINDS and record["t"] <= request["t"]:
+            causes.on_record(_to_trace_record(record))
+    return causes.describe(_to_trace_record(request))
+
+
+def _to_trace_record(record: Record) -> TraceRecord:
+    t = round(record["t"] * SECOND)
+    return TraceRecord(t, record["node"], record["kind"], tuple(record), tuple(record.values()))
 
 
 def _format_request_summary(request: Record, scenario: Scenario | None) -> str:

@@ -3,9 +3,9 @@
     records ──> Story.tell ──> lines (t, sentence, remark)
 
 Terminals, screen readers and the viewer's captions use the same sentences. Repeated events (such as
-changes to the tasks of one service) are reported once, by their result. A line may be inserted or
-completed after later lines: for example, the duration of a leaderless period is reported at the
-time when the leader was lost.
+changes to the tasks of one service) are reported once, by their result. A line may be inserted,
+completed or removed after later lines: for example, the duration of a leaderless period is reported
+at the time when the leader was lost.
 
 Invariants:
     I1. Equal traces give equal stories.
@@ -31,7 +31,6 @@ from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.node_objects import NodeObjects
 from simswarm.report.outage_story import OutageNarrator
-from simswarm.report.outage_times import OUTAGE_KINDS
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import (
     SecretNarrator,
@@ -144,7 +143,7 @@ class Story:
         """Task → the time at which the engine sent SIGKILL to its container."""
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
-        self._outages = OutageNarrator(self._add_line, scenario)
+        self._outages = OutageNarrator(self._add_line, self._remove_line, scenario)
         self._handlers = self._build_handlers()
         if scenario is not None and self._raft_alone:
             narrator = MembershipNarrator(scenario, self._add_editable_line)
@@ -219,11 +218,12 @@ class Story:
                 del self._indexes[next(iter(self._indexes))]
         if record.kind == "traffic.state":
             self._services.report_due_changes(record.t)
-        if record.kind in OUTAGE_KINDS:
-            self._outages.on_record(record)
+        self._outages.on_record(record)
         self._services.track_containers(record)
         self._is_about_old_node = self._node_objects.on_record(record)
         if handler is not None:
+            if record.kind != "raft.role":  # An isolated manager campaigns all the time.
+                self._outages.note_change(record.t)
             self._services.report_due_changes(record.t)
             self._is_silent = bool(self._patches.nodes) and self._patches.is_redundant(record)
             handler(record)
@@ -342,6 +342,9 @@ class Story:
             remark, self._event = f"event {self._event} at {self._event_at / SECOND:.1f}s", ""
         insort(self.lines, Line(t, text, remark), key=attrgetter("t"))
 
+    def _remove_line(self, t: Instant, text: str) -> None:
+        self.lines[:] = [line for line in self.lines if (line.t, line.text) != (t, text)]
+
     def _follows_late_response(self, t: Instant) -> bool:
         return self._event_at < self._responded_at <= t <= self._responded_at + ATTRIBUTION_WINDOW
 
@@ -418,7 +421,7 @@ class Story:
         command, event = record.get("method", ""), str(record.get("event") or "")
         if error:
             reason = truncate_to_one_line(_RPC_PREFIX.sub("", str(error)))
-            text = f"{command}: {reason}"
+            text = f"{command} failed: {reason}"
             if self._up:
                 self._failed_attempts[event, command] += 1
             self._concurrent_events.pop(event, None)

@@ -41,7 +41,7 @@ class Explanation:
     decided: Instant
     """The time at which the task was assigned; for an unassigned task, `at`."""
     decision: Decision | None
-    """None if there is no leader, or the task isn't pending yet."""
+    """None if there is no leader, the task isn't pending yet, or the decision can't be repeated."""
     path: TaskPath
     is_container_gone: bool = False
     """True if the managers believe that the task runs, although its container doesn't."""
@@ -77,6 +77,10 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         # The repeated decision may find a node that the scheduler has never chosen.
         candidates = tuple(node._replace(chosen=False) for node in decision.candidates)
         decision = decision._replace(candidates=candidates)
+    elif placed is not None and decision is not None:
+        chosen = [candidate.node for candidate in decision.candidates if candidate.chosen]
+        if chosen and chosen != [placed.get("assigned")]:
+            decision = None  # The state has changed in between, so this table would mislead.
     entered = next(change for change in changes if change.get("to") == last.get("to"))
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]

@@ -85,6 +85,18 @@ def find_unintended_failures(
             yield UnmetPremise(name, failure.cause, message, number, event.line, may_be_intended)
 
 
+def describe_tolerated_failures(
+    failures: Iterable[FailedEvent], unmet: Iterable[UnmetPremise]
+) -> list[str]:
+    """Return a note for each command that was allowed to fail and did; it may explain a failure."""
+    reported = {premise.event for premise in unmet}
+    return [
+        f"{format_event_name(failure.event, failure.number)}: {failure.reason}"
+        for failure in failures
+        if failure.cause == "command" and failure.responses and failure.number not in reported
+    ]
+
+
 def has_literal_join_token(scenario: Scenario) -> bool:
     """Return True if a command that must succeed contains the join token of one seed."""
     return any(

@@ -53,7 +53,11 @@ from simswarm.runner.expectations.unlimited_failures import format_unlimited_fai
 from simswarm.runner.faults import expand
 from simswarm.runner.health_assumptions import find_contradicted_checks, find_health_assumptions
 from simswarm.runner.images import build_digest_lookup
-from simswarm.runner.premises import UnmetPremise, find_unintended_failures
+from simswarm.runner.premises import (
+    UnmetPremise,
+    describe_tolerated_failures,
+    find_unintended_failures,
+)
 from simswarm.runner.results.assumptions import (
     Usage,
     collect_assumptions,
@@ -81,6 +85,7 @@ from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import build_network_profile, build_simulated_image
 from simswarm.runner.simulation import Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
+from simswarm.runner.state.lost_quorum import format_lost_quorum_notes
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.runner.state.shortages import format_shortage_notes
 from simswarm.runner.state.stalled_store import format_stall_notes
@@ -669,6 +674,11 @@ class ScenarioRunner:
         unmet += find_impossible_responses(
             self.scenario, view, self.simulation.traffic.flows, world.now
         )
+        verdict = compute_overall_verdict(self.expectations, invariants, unmet)
+        warnings = self._collect_warnings() + list(dict.fromkeys(data.message for data in left))
+        if verdict == "fail":
+            failures = self.simulation.find_failed_events(self._timeline_end)
+            warnings += describe_tolerated_failures(failures, unmet)
         return {
             "simswarm": __version__,
             "model_version": MODEL_VERSION,
@@ -676,10 +686,9 @@ class ScenarioRunner:
             "seed": self.seed,
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
-            "warnings": self._collect_warnings()
-            + list(dict.fromkeys(data.message for data in left)),
+            "warnings": warnings,
             "model": serialize_model_notes(self.scenario, self.assumptions()),
-            "verdict": compute_overall_verdict(self.expectations, invariants, unmet),
+            "verdict": verdict,
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
             "marks": {id: at / 1e9 for id, at in view.event_times.fired.items()},
@@ -734,6 +743,7 @@ class ScenarioRunner:
         warnings += format_unlimited_failure_notes(self.simulation.expectations.checkers)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += self.simulation.view.split_brain.list_notes()
+        warnings += format_lost_quorum_notes(self.simulation.view)
         warnings += format_stall_notes(self.world.trace)
         warnings += format_leak_notes(self.world)
         warnings += format_unbound_task_notes(self.simulation.view.truth)

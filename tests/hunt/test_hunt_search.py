@@ -136,6 +136,27 @@ def test_keep_going_collects_distinct_violations():
     assert search.distinct_failures == [(3, "third", "seed 3"), (5, "fifth", "seed 5")]
 
 
+def test_no_run_starts_after_the_budget(monkeypatch):
+    started = []
+
+    class OneSecondRuns(TwoBugs):
+        def run_seeds(self, seeds):
+            for seed in seeds:
+                started.append(seed)
+                yield seed, Outcome("passed")
+
+    monkeypatch.setattr("simswarm.hunt.search.time.time", lambda: len(started))
+    searched(Search(OneSecondRuns(), 1, 100, budget=2))
+    assert started == [1, 2]
+
+
+def test_a_job_that_began_too_late_leaves_its_seeds_unfinished():
+    search = Search(TwoBugs(), 1, 12)
+    chunk = Chunk(search.target, 1, 4, deadline=0)
+    search.done.add(chunk, run_chunk(chunk))
+    assert (search.totals.runs, search.next_seed) == (0, 1)
+
+
 def test_a_resumed_search_runs_the_seeds_after_a_violation_once(tmp_path):
     stopped = Search(TwoBugs(), 1, 12, folder=tmp_path)
     for chunk in (Chunk(stopped.target, 1, 4), Chunk(stopped.target, 5, 4)):

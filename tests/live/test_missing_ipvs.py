@@ -1,7 +1,10 @@
-"""`live check` warns about the parts of a scenario that Docker's swarm can't run without IPVS."""
+"""Live commands warn about the parts of a scenario that Docker's swarm can't run without IPVS."""
+
+from unittest.mock import Mock
 
 import pytest
 
+from simswarm.cli import live
 from simswarm.live.options import LiveOptions
 from simswarm.live.support import check_live_support
 from simswarm.scenario.loading.load import read_scenario
@@ -45,3 +48,23 @@ def test_what_needs_ipvs_gets_a_warning_only_on_dockers_swarm_without_it(text, e
 
 def test_a_flow_to_a_host_port_needs_no_ipvs():
     assert not list_warnings(HOST_FLOW)
+
+
+@pytest.mark.parametrize(
+    ("text", "swarm", "is_affected"),
+    [
+        ("traffic: [{to: web, rate: 1/s}]", "docker", True),
+        ("traffic: [{to: web, rate: 1/s}]", "simswarm", False),
+        (HOST_FLOW, "docker", False),
+    ],
+)
+def test_a_run_probes_for_ipvs_and_warns_only_if_it_needs_it(
+    tmp_path, monkeypatch, text, swarm, is_affected
+):
+    probe = Mock(return_value={"lacks_ipvs": True})
+    monkeypatch.setattr(live, "_check_backend", probe)
+    file = tmp_path / "scenario.yaml"
+    file.write_text(STACK + text)
+    _, problems = live.load_live_scenario(str(file), {}, LiveOptions(swarm), None)
+    assert any("IPVS" in problem.message for problem in problems) == is_affected
+    assert probe.called == is_affected

@@ -38,6 +38,15 @@ def test_counts_of_unknown_runs_are_above_the_data():
     assert axes.texts[0].get_window_extent().y0 >= axes.get_window_extent().y1
 
 
+@pytest.mark.slow
+def test_counts_of_unknown_runs_at_close_values_do_not_overlap():
+    missing = Sample((), unmeasured=4)
+    figure = draw({"1ms": SIX, "1s": missing, "2s": missing, "4s": missing}).figure
+    figure.draw_without_rendering()
+    boxes = [text.get_window_extent() for text in figure.axes[0].texts]
+    assert [box.count_overlaps(boxes) for box in boxes] == [1, 1, 1]
+
+
 def list_range_marks(figure):
     """Return the position of each mark for the 10th to 90th percentile."""
     marks = [item for item in figure.axes[0].collections if item.get_gid() == "range"]

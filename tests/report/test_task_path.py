@@ -81,7 +81,7 @@ def test_a_global_task_of_the_initial_stack_is_preassigned(run):
     path = follow(run, "first.w2", 14)
     assert describe(path, "API").startswith("accepted `stack deploy`")
     assert describe(path, "scheduler") == "confirmed that the preassigned node w2 can run the task"
-    assert "no address" in describe(path, "allocator")
+    assert "needed no address" in describe(path, "allocator")
 
 
 def test_a_pending_task_waits_for_the_scheduler_with_the_reason(run):
@@ -89,6 +89,20 @@ def test_a_pending_task_waits_for_the_scheduler_with_the_reason(run):
     waiting = [step.component for step in path.list_steps() if step.status == "waiting"]
     assert waiting == ["scheduler", "dispatcher", "worker", "executor"]
     assert "scheduling constraints not satisfied on 5 nodes" in describe(path, "scheduler")
+
+
+def test_a_placed_task_still_shows_how_long_it_had_no_suitable_node():
+    run = simswarm.run("""
+simswarm: 1
+cluster: {managers: 1, workers: 0}
+events:
+  - {at: 1s, docker: "service create --name gpu --constraint node.labels.gpu==yes gpu:1"}
+  - {at: 10s, docker: "node update --label-add gpu=yes m1"}
+until: 15s
+""")
+    step = describe(follow(run, "gpu.1", 15), "scheduler")
+    assert step.startswith("chose m1")
+    assert "; the task had waited 9.0 s: no suitable node (scheduling constraints" in step
 
 
 def test_a_task_that_is_sent_to_a_crashed_node_is_never_accepted(run):

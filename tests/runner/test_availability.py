@@ -268,7 +268,7 @@ until: 6s
         ("db", "quorum", "crash: [w1, w2]", "db has no quorum"),
         ("db", "quorum", "drain: [w1, w2]", "db has no quorum"),
         ("db", "quorum", "partition: [[m1, w1], [w2], [w3]]", "db has no quorum"),
-        ("db", "quorum", "link: {loss: 100%, only: overlay}", "db has no quorum"),
+        ("db", "quorum", "link: {loss: 100%, only: overlay}", "api can't reach db"),
     ],
 )
 def test_without_traffic_a_service_is_down_with_what_it_must_call(call, state, event, cause):

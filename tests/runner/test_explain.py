@@ -257,3 +257,44 @@ def test_a_running_task_on_a_crashed_node_is_marked_as_gone(seconds: int, is_gon
     )
     found = explain_task(scenario, "web.w1", seconds * 10**9)
     assert (found.state, found.is_container_gone) == ("running", is_gone)
+
+
+BESIDE_A_GLOBAL_SERVICE = """
+simswarm: 1
+cluster: {managers: 1, workers: 2, node: {memory: 4g}}
+stack:
+  services:
+    agent:
+      image: agent:1
+      deploy:
+        mode: global
+        placement: {constraints: [node.role == worker]}
+        resources: {reservations: {memory: 3g}}
+    web:
+      image: web:1
+      deploy:
+        placement: {preferences: [{spread: zone}]}
+        resources: {reservations: {memory: 2g}}
+until: 5s
+"""
+
+
+def test_a_decision_counts_the_global_tasks_that_were_confirmed_before_it() -> None:
+    scenario = load_scenario(BESIDE_A_GLOBAL_SERVICE, runnable=True)
+
+    decision = explain_task(scenario, "web.1", 4 * 10**9).decision
+
+    assert decision is not None
+    assert [(node.node, node.chosen) for node in decision.candidates if node.fits] == [("m1", True)]
+
+
+def test_an_ignored_preference_is_noted_and_has_no_column(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("s.yaml").write_text(BESIDE_A_GLOBAL_SERVICE)
+    run(["run", "s.yaml"])
+    assert "Swarm ignores the preference 'spread: zone'" in capsys.readouterr().out
+
+    assert run(["explain", "last", "task", "web.1"]) == 0
+    assert "zone" not in capsys.readouterr().out

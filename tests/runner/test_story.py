@@ -146,7 +146,7 @@ def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
         ),
         (
             ("m1", "call", {"method": "service scale web=3", "error": "Error: No\nmore"}),
-            "service scale web=3: Error: No",
+            "service scale web=3 failed: Error: No",
         ),
         (event("", "note", "look here"), "look here"),
         (event("", "restart", "restart w1", remark="w1 is up"), "w1 is up"),
@@ -231,8 +231,8 @@ def test_the_error_of_a_command_is_attributed_to_its_event():
         ("", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}),
     )
     assert lines == [
-        "service update a: no a [event first]",
-        "stack deploy: no b",
+        "service update a failed: no a [event first]",
+        "stack deploy failed: no b",
         "w1 is drained [event second]",
     ]
 
@@ -354,7 +354,7 @@ def test_a_refusal_is_reported_without_the_names_of_its_protocol():
     reason = "name conflicts with an existing object: service web already exists"
     error = f"Error response from daemon: rpc error: code = AlreadyExists desc = {reason}"
     call = {"method": "service create --name web nginx", "error": error}
-    assert told(("m1", "call", call)) == [f"service create --name web nginx: {reason}"]
+    assert told(("m1", "call", call)) == [f"service create --name web nginx failed: {reason}"]
 
 
 @pytest.mark.parametrize("ending", ["complete", "failed"])

@@ -17,6 +17,7 @@ from typing import Any
 from simswarm.files.userfiles import open_file
 from simswarm.runner.expectations.availability import DOWN_AT_END, DOWN_AT_WINDOW_END
 from simswarm.runner.journal import Journal, Row
+from simswarm.runner.state.lost_quorum import NO_QUORUM_AT_END
 from simswarm.runner.state.stalled_store import STORE_STALLED
 from simswarm.runner.state.unbound_tasks import UNBOUND_TASKS
 from simswarm.scenario.loading.lint import format_unused_image_warnings
@@ -58,10 +59,11 @@ def format_unused_setting_warnings(
 
 
 def describe_run(result: Mapping[str, Any]) -> list[str]:
-    """Return notes on a failed start, misleading times, failed updates and stuck tasks."""
+    """Return notes on a failed start, a lost quorum, misleading times, updates and stuck tasks."""
     notes = []
     if find_begin_failure(result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
+    notes += [warning for warning in result["warnings"] if warning.startswith(NO_QUORUM_AT_END)]
     notes += [
         note
         for note in (STORE_STALLED, UNBOUND_TASKS)

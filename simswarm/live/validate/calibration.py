@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any, NamedTuple
 
+from simswarm.docker.units import format_go_duration
 from simswarm.files.yamltext import Document
 from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import RealRun, simulate_in_process
@@ -26,7 +27,6 @@ from simswarm.scenario.grammar.durations import (
     Fixed,
     Quantiles,
     Uniform,
-    serialize_distribution,
 )
 from simswarm.scenario.grammar.quantities import WHOLE, format_percentage
 from simswarm.scenario.loading.load import load_locked
@@ -39,7 +39,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.machines import DEFAULT_BOOT
 from simswarm.scenario.text.settings import set_value_at_path
-from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration, format_duration
+from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 MIN_SAMPLES = 20
@@ -242,8 +242,8 @@ def _calibrate_boot(scenario: Scenario, spans: Sequence[Span]) -> Iterator[Chang
     values = [span.seconds for span in spans if span.quantity == "boot" and span.node not in own]
     configured = cluster.node.boot
     if values and (configured is None or median(values) > configured / SECOND + TIMER.above):
-        before = format_duration(DEFAULT_BOOT if configured is None else configured)
-        after = format_duration(_round_to_unit(median(values), MILLISECOND))
+        before = _format_decimal_duration(DEFAULT_BOOT if configured is None else configured)
+        after = _format_decimal_duration(_round_to_unit(median(values), MILLISECOND))
         remark = "the median for host containers, which have no firmware or kernel to start"
         yield Change("cluster.node.boot", before, after, len(values), remark)
 
@@ -274,7 +274,7 @@ def _fit_distribution(seconds: Sequence[float], unit: Duration = MILLISECOND) ->
     found: Distribution = Fixed(low) if low == high else Uniform(low, high)
     if len(values) >= MIN_SAMPLES and unit < middle < p99:
         found = Quantiles(middle, p99)
-    return serialize_distribution(found)
+    return _to_scenario_syntax(found)
 
 
 def _round_to_unit(seconds: float, unit: Duration) -> Duration:
@@ -282,6 +282,16 @@ def _round_to_unit(seconds: float, unit: Duration) -> Duration:
 
 
 def _to_scenario_syntax(value: object) -> Any:
-    return (
-        serialize_distribution(value) if isinstance(value, Fixed | Uniform | Quantiles) else value
-    )
+    match value:
+        case Fixed(span):
+            return _format_decimal_duration(span)
+        case Uniform(low, high):
+            return f"{_format_decimal_duration(low)}..{_format_decimal_duration(high)}"
+        case Quantiles(p50, p99):
+            return {"p50": _format_decimal_duration(p50), "p99": _format_decimal_duration(p99)}
+    return value
+
+
+def _format_decimal_duration(span: Duration) -> str:
+    """Format a duration exactly and in ASCII: `1.553s`, `13.18ms`, `42us`."""
+    return format_go_duration(span).replace("µs", "us")

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 
 from simswarm.report.memory_story import describe_oom_kill
 from simswarm.report.service_story import describe_overload
-from simswarm.report.story import describe_crash
+from simswarm.report.story import describe_crash, format_span
 from simswarm.report.task_path.context import SwarmContext
 from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
@@ -55,6 +55,8 @@ class TaskPaths:
         """The scheduler's choices that aren't committed yet."""
         self._obstacles: dict[str, tuple[Component, str]] = {}
         """The recorded reason why a task is waiting, and the component to which it applies."""
+        self._unschedulable_since: dict[str, Instant] = {}
+        """The time at which the scheduler first found no node, for tasks that still have none."""
         self._waiting: dict[str, TaskPath] = {}
         self._outdated: set[str] = set()
         """The tasks that had no node when their service's spec changed."""
@@ -124,6 +126,7 @@ class TaskPaths:
                 self._on_state(path, record)
             case "task.message" if path.state == "pending" and record.get("error"):
                 self._obstacles[path.id] = "scheduler", record.get("error")
+                self._unschedulable_since.setdefault(path.id, record.t)
             case "task.removed":
                 path.is_deleted = True
                 _add_remark(path, record, "orchestrator", "the task reaper deleted the task")
@@ -220,6 +223,7 @@ class TaskPaths:
 
     def _on_scheduled(self, path: TaskPath, record: TraceRecord, *, was_preassigned: bool) -> None:
         choice = self._choices.pop(path.id, None)
+        since = self._unschedulable_since.pop(path.id, None)
         if not path.node or (was_preassigned and path.has_ended):
             return
         if was_preassigned:
@@ -229,6 +233,9 @@ class TaskPaths:
             text = f"chose {path.node}: {choice.get('message')}; filters: {filters}"
         else:
             text = f"chose {path.node}"
+        if since is not None and path.id in self._obstacles:
+            _, obstacle = self._obstacles[path.id]
+            text += f"; the task had waited {format_span(record.t - since)}: {obstacle}"
         _advance(path, record, "scheduler", text)
 
     def _on_container(self, path: TaskPath, record: TraceRecord) -> None:
@@ -350,5 +357,5 @@ def _describe_demand(spec: TraceRecord) -> str:
 def _describe_addresses(addresses: Sequence[str]) -> str:
     pairs = [entry.rpartition("=") for entry in addresses]
     if not pairs:
-        return "had no address to allocate, and marked the task as pending"
+        return "marked the task as pending; it needed no address"
     return "allocated " + ", ".join(f"{address} on {network}" for network, _, address in pairs)

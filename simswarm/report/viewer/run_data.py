@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import accumulate
 from typing import Any
 
+from simswarm.report.failure_causes import CONTAINER_KINDS
 from simswarm.report.outage_times import OUTAGE_KINDS
 from simswarm.report.story import Line, Story
 from simswarm.report.task_path import TaskPaths
@@ -48,7 +49,7 @@ class RunDataBuilder:
             self._faults.on_record(record)
             self._paths.on_record(record)
             self._story.on_record(record)
-            if record.kind in OUTAGE_KINDS:
+            if record.kind in OUTAGE_KINDS or record.kind in CONTAINER_KINDS:
                 self._traffic_records.append(record)
 
     def close(self, lines: Iterable[Line] = ()) -> None:

@@ -31,7 +31,11 @@ from simswarm.runner.expectations.rounding import (
     format_seconds_near_limit,
     format_time_margin,
 )
-from simswarm.runner.state.dependencies import find_broken_dependency, find_called_services
+from simswarm.runner.state.dependencies import (
+    find_broken_dependency,
+    find_called_services,
+    find_isolated_nodes,
+)
 from simswarm.runner.state.requests import FAILED, RequestLog
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
@@ -87,6 +91,8 @@ class AvailabilityChecker(AlwaysChecker):
         """The downtime of the service's own containers."""
         self._inferred = Downtime()
         """The downtime including dependencies. It is used if no flow measures the service."""
+        self._unreachable = Downtime()
+        """The inferred downtime for a client that isn't cut off together with the service."""
         self._is_finished = False
         self._is_down_at_end = False
         self._was_down_at_close = False
@@ -137,9 +143,13 @@ class AvailabilityChecker(AlwaysChecker):
             is_down = not view.truth.serving[check.service]
             cause = self._explain_own_downtime(check.service) if is_down else ""
             self._own.observe(now, is_down=is_down, cause=cause)
+            isolated = []
             if not is_down and not any(flow.is_certain for flow in self._monitored):
                 cause = find_broken_dependency(view, check.service)
-            self._inferred.observe(now, is_down=is_down or bool(cause), cause=cause)
+                isolated = find_isolated_nodes(view, check.service)
+            is_down |= bool(cause)
+            self._inferred.observe(now, is_down=is_down, cause=cause)
+            self._unreachable.observe(now, is_down=is_down or bool(isolated))
         self._update_failure_series()
 
     def _explain_own_downtime(self, service: str) -> str:
@@ -174,7 +184,7 @@ class AvailabilityChecker(AlwaysChecker):
         """End the current downtime, because the window has closed."""
         measured = self._own if self._evaluated_flows else self._inferred
         self._was_down_at_close |= measured.since is not None
-        for downtime in (self._own, self._inferred):
+        for downtime in (self._own, self._inferred, self._unreachable):
             downtime.observe(min(now, self._period[1]), is_down=False)
 
     def finish(self, now: Instant) -> None:
@@ -256,6 +266,16 @@ class AvailabilityChecker(AlwaysChecker):
     def is_broken(self) -> bool:
         """Return True if any limit is exceeded."""
         return any(reading.is_broken for reading in self._compute_worst_measurements())
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the downtime depends on a client's side of a partition."""
+        limit, longest = self.check.max_downtime, self._unreachable.longest
+        if limit is None or longest <= limit or self._evaluated_flows:
+            return super().explain_doubtful_pass()
+        return (
+            f"{self.check.service} was down or cut off from most nodes for {seconds(longest)}, so "
+            "its downtime depends on where its clients are; add `traffic` to measure it"
+        )
 
     def has_failures_without_downtime(self) -> bool:
         """Return True if requests have failed in the window, but `max_downtime` measured zero."""

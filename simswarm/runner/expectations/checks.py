@@ -6,7 +6,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import json
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 from simswarm.runner.expectations.availability import AvailabilityChecker
@@ -31,6 +32,7 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_engine_variables, build_variables
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.cel import Condition
+from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.moments import Finally
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import expect as model
@@ -73,10 +75,28 @@ def _explain_frozen_condition(condition: Condition, view: ClusterView) -> str:
     )
 
 
+def _describe_values(condition: Condition, view: ClusterView) -> str:
+    """Describe the current values of a condition's variables, such as `raft.members is 2`."""
+    descriptions = []
+    for name, value in condition.read_values(build_variables(view)).items():
+        if value is None:
+            descriptions.append(f"{name} has no value")
+        elif name != "time" and not isinstance(value, Mapping):
+            descriptions.append(f"{name} is {shorten(json.dumps(value, ensure_ascii=False))}")
+    return ", ".join(descriptions)
+
+
+def _add_values_to_failure(outcome: ExpectationResult, values: str) -> ExpectationResult:
+    if outcome.verdict != "fail" or not values:
+        return outcome
+    return replace(outcome, message=f"{outcome.message}; {values}")
+
+
 class ConditionHoldsChecker(AlwaysChecker):
     """Checks that a condition is true (`always`, `at_end`) or false (`never`) during a window."""
 
     _frozen_count = ""
+    _values_at_failure = ""
 
     def evaluate(self, now: Instant) -> None:
         """Fail at the first instant at which the condition has the wrong value."""
@@ -89,6 +109,11 @@ class ConditionHoldsChecker(AlwaysChecker):
             self.measured = not wanted
             message = f"{'false' if wanted else 'true'} at {seconds(now)}"
             self.decide("fail", now, "; ".join([message, *self._find_table_differences()]))
+            self._values_at_failure = _describe_values(self.check.condition, self.view)
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with the values that made the condition fail."""
+        return _add_values_to_failure(self.outcome(), self._values_at_failure)
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the condition had the right value only in an outdated view."""
@@ -168,6 +193,7 @@ class BecomesTrueChecker(StateChecker):
     """Checks that a condition becomes true by a deadline (`eventually`)."""
 
     _frozen_count = ""
+    _values_at_failure = ""
 
     def is_in_state(self) -> bool:
         """Return True if the condition holds."""
@@ -185,8 +211,14 @@ class BecomesTrueChecker(StateChecker):
         return self._frozen_count or super().explain_doubtful_pass()
 
     def describe_failure(self) -> str:
-
+        """Return the message for the trace, and keep the current values for the report."""
+        if values := _describe_values(self.check.condition, self.view):
+            self._values_at_failure = f"at {seconds(self.view.now)}, {values}"
         return "not true"
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with the values at the time of the failure."""
+        return _add_values_to_failure(self.outcome(), self._values_at_failure)
 
 
 # ── the others ───────────────────────────────────────────────────────────────────────────────
@@ -376,13 +408,21 @@ class RaftStabilityChecker(AlwaysChecker):
     """Checks that leader changes and lost committed entries don't exceed their limits."""
 
     _lost_before = _lost = 0
+    _unrecoverable = ""
 
     def evaluate(self, now: Instant) -> None:
         """Count the committed entries that were lost in the window."""
         lost = self.view.committed_lost
         if not self.has_evaluated:
             self.has_evaluated, self._lost_before = True, lost
-        self._lost = lost - self._lost_before
+        self._lost = max(self._lost, lost - self._lost_before)
+        self._unrecoverable = self.view.explain_unrecoverable()
+
+    def explain_doubtful_pass(self) -> str:
+        """Return a reason if the only copies of some entries may have been on the lost disks."""
+        if self.check.committed_lost is None or not self._unrecoverable:
+            return super().explain_doubtful_pass()
+        return f"{self._unrecoverable}, so a loss would only show after --force-new-cluster"
 
     def _count_against_limits(self) -> list[tuple[int, int, str]]:
         """Return the count, the maximum and a description for each configured limit."""

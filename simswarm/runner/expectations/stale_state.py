@@ -1,7 +1,7 @@
 """Detects verdicts that are unreliable because the committed state isn't what the managers see.
 
-That is the case during some split brains (`state/split_brain.py`), and once a violation of Raft's
-safety has left the managers with different committed logs.
+That is the case during some split brains (`state/split_brain.py`), once a violation of Raft's
+safety has left the managers with different committed logs, and once all their disks are lost.
 """
 
 from __future__ import annotations
@@ -43,6 +43,12 @@ def find_stale_state_reason(checker: ExpectationChecker) -> str:
         return (
             f"the managers have no common view from {diverged_at / SECOND:.1f} s on, because they "
             "disagree on the committed log"
+        )
+    erased_at = checker.view.store_erased_at
+    if checker.verdict == "pass" and erased_at is not None and erased_at <= end:
+        return (
+            f"the managers have no view from {erased_at / SECOND:.1f} s on, because all their "
+            "disks are lost"
         )
     return checker.view.split_brain.explain_stale_state(end if start is None else start, end)
 

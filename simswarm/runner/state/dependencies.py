@@ -6,7 +6,7 @@ The dependencies are the `calls` and quorums under `applications`. Actual reques
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
@@ -58,15 +58,39 @@ def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") 
     return ""
 
 
-def find_broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:
+def find_broken_dependency(view: ClusterView, service: str) -> str:
     """Return the dependency failure that makes a service unusable, such as `db is down`.
 
     A service is unusable without its quorum, without disk space for its data, or without a service
-    that it is required to call. Return "" if all its dependencies are available.
+    that it is required to call and can reach. Return "" if all its dependencies are available.
     """
+    if not view.has_network_faults:
+        return _explain_unusable_service(view, service, None, ())
+    reason = ""
+    for node in sorted(_find_serving_nodes(view, service)):
+        reason = _explain_unusable_service(view, service, {node}, ())
+        if not reason:
+            break
+    return reason
+
+
+def find_isolated_nodes(view: ClusterView, service: str) -> list[str]:
+    """Return a service's nodes if each is cut off from most other nodes, or else an empty list."""
+    if not view.has_network_faults:
+        return []
+    up = [name for name in view.committed.nodes_by_name if name not in view.truth.down]
+    own = sorted(_find_serving_nodes(view, service))
+    reached = _select_reachable_nodes(view, own, up)
+    return own if 2 * len(reached) < len(up) else []
+
+
+def _explain_unusable_service(
+    view: ClusterView, service: str, nodes: set[str] | None, callers: tuple[str, ...]
+) -> str:
+    """Return the failed dependency of a service's containers on `nodes` (None: on any node)."""
     joined = find_quorum_services(view, service)
     if joined and not any(
-        has_quorum(view, node, joined) for node in _find_serving_nodes(view, service)
+        has_quorum(view, node, joined) for node in nodes or _find_serving_nodes(view, service)
     ):
         return f"{service} has no quorum"
     if _is_out_of_space(view, service):
@@ -75,9 +99,10 @@ def find_broken_dependency(view: ClusterView, service: str, callers: tuple[str, 
     for call in _get_declared_calls(view, service):
         if call.optional:
             continue
-        reasons = list(
-            _explain_unavailable_callees(view, _resolve_callees(view, service, call), callers)
-        )
+        reasons = [
+            _explain_unavailable_callee(view, callee, nodes, callers)
+            for callee in _resolve_callees(view, service, call)
+        ]
         if all(reasons):
             return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
     return ""
@@ -100,15 +125,30 @@ def _is_out_of_space(view: ClusterView, service: str) -> bool:
     )
 
 
-def _explain_unavailable_callees(
-    view: ClusterView, callees: Iterable[str], callers: tuple[str, ...]
-) -> Iterator[str]:
-    """Yield, for each callee, the reason why it is unavailable, or "" if it is available."""
-    for name in callees:
-        if not view.truth.serving[name]:
-            yield f"{name} is down"
-        else:
-            yield "" if name in callers else find_broken_dependency(view, name, callers)
+def _explain_unavailable_callee(
+    view: ClusterView, callee: str, sources: set[str] | None, callers: tuple[str, ...]
+) -> str:
+    """Return the reason why a callee is unavailable from the nodes `sources`, or "" if it isn't."""
+    if not view.truth.serving[callee]:
+        return f"{callee} is down"
+    nodes = None
+    if sources is not None:
+        nodes = _select_reachable_nodes(view, sources, _find_serving_nodes(view, callee))
+        if not nodes:
+            return f"{callers[-1]} can't reach {callee}"
+    return "" if callee in callers else _explain_unusable_service(view, callee, nodes, callers)
+
+
+def _select_reachable_nodes(
+    view: ClusterView, sources: Collection[str], targets: Iterable[str]
+) -> set[str]:
+    """Return the targets with which containers on any of the source nodes can communicate."""
+    return {
+        target
+        for target in targets
+        if target in sources
+        or any(view.can_containers_communicate(source, target) for source in sources)
+    }
 
 
 def _get_declared_calls(view: ClusterView, service: str) -> tuple[Call, ...]:

@@ -89,7 +89,20 @@ class ClusterView:
     def committed_lost(self) -> int:
         """Number of committed log entries that were found to be lost."""
         assert self._monitor is not None, "only the invariants find lost entries"
+        if self.store_erased_at is not None:
+            return self._monitor.raft.committed_count
         return self._monitor.committed_lost
+
+    @property
+    def store_erased_at(self) -> Instant | None:
+        """The time at which the last manager's disk was erased, or None if one has the Raft log."""
+        truth = self.truth
+        if not truth.lost_disks:
+            return None
+        erased = truth.lost_disks.keys() & truth.disk_lost_at.keys()
+        if not self.members or not erased.issuperset(self.members):
+            return None
+        return max(truth.disk_lost_at[name] for name in self.members)
 
     @property
     def logs_diverged_at(self) -> Instant | None:
@@ -158,6 +171,11 @@ class ClusterView:
         image = self._world.registry.resolve_image(container.image).name
         exit = self._world.images.get_service_behaviour(service.name, image, program).exit
         return exit is not None and exit.code == 0
+
+    @property
+    def has_network_faults(self) -> bool:
+        """True if a partition or a link fault is active, or a switch has no power."""
+        return self._world.has_network_faults
 
     def can_communicate(self, a: str, b: str) -> bool:
         """Return True if no partition separates two nodes."""

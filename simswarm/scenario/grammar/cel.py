@@ -178,6 +178,16 @@ class Condition:
         """
         return self._holds(snapshot)
 
+    def read_values(self, snapshot: Mapping[str, Any]) -> dict[str, object]:
+        """Return the variables that the condition names, by path; None for a missing one."""
+        values: dict[str, object] = {}
+        for path in self.paths:
+            value: Any = snapshot
+            for part in path.parts:
+                value = value[part] if isinstance(value, Mapping) and part in value else None
+            values[".".join(path.parts)] = value
+        return values
+
     def check(self, sample: Mapping[str, Any]) -> None:
         """Type-check the condition, and raise an error for type mismatches and unknown functions.
 

@@ -18,6 +18,7 @@ from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.loading.applications import lint_applications
 from simswarm.scenario.loading.containers import find_refused_settings, lint_containers
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
+from simswarm.scenario.loading.ignored_settings import lint_ignored_settings
 from simswarm.scenario.loading.known_programs import lint_known_programs
 from simswarm.scenario.loading.memory import lint_memory
 from simswarm.scenario.loading.missing import (
@@ -78,6 +79,7 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
     yield from lint_applications(reading)
     yield from lint_traefik(reading.stacks, scenario)
     yield from lint_placement(reading)
+    yield from lint_ignored_settings(reading)
     yield from _lint_endless_jobs(reading)
     yield from lint_memory(reading)
     nodes = build_scheduler_nodes(scenario.cluster)

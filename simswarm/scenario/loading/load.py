@@ -39,6 +39,7 @@ from simswarm.scenario.loading.assume import (
     without_assumed_settings,
 )
 from simswarm.scenario.loading.containers import lint_containers
+from simswarm.scenario.loading.ignored_settings import lint_ignored_settings
 from simswarm.scenario.loading.known_programs import lint_known_programs
 from simswarm.scenario.loading.lint import (
     NO_EFFECT,
@@ -419,8 +420,9 @@ class _Loader:
             scenario = apply_assumed_settings(scenario, find_missing_settings(scenario))
         if is_valid:
             unused = self._report_unused_variables(scenario)
+            ignored = [f"{found.message}; {found.hint}" for found in lint_ignored_settings(reading)]
             routing = list_routing_warnings(reading.stacks, scenario)
-            warnings = (*scenario.origin.warnings, *routing, *unused)
+            warnings = (*scenario.origin.warnings, *routing, *unused, *ignored)
             scenario = scenario.with_origin(replace(scenario.origin, warnings=warnings))
         return reading._replace(scenario=scenario), self._problems
 

@@ -65,6 +65,11 @@ def test_healthy_is_left_to_follow_listen_where_that_explains_it(tmp_path):
     assert f"{OF_IMAGE}.healthy" not in found
 
 
+def test_measured_times_are_written_as_decimals(tmp_path):
+    found = measured(tmp_path, {f"{OF_IMAGE}.listen": "4s553ms"})
+    assert found[f"{OF_IMAGE}.listen"] == "4.553s"
+
+
 def test_stops_that_need_sigkill_are_no_stop_time(tmp_path):
     found = measured(tmp_path, {f"{OF_IMAGE}.sigterm": "ignore"})
     assert found[f"{OF_IMAGE}.sigterm"] == "ignore"

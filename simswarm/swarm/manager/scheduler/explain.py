@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.manager.scheduler.filters import Filter, FilterPipeline, create_filters
 from simswarm.swarm.manager.scheduler.nodeinfo import (
@@ -29,8 +30,8 @@ from simswarm.swarm.manager.scheduler.tracker import (
     group_sort_key,
     slot_sort_key,
 )
-from simswarm.swarm.model.constraints import get_label_value
-from simswarm.swarm.model.objects import Task
+from simswarm.swarm.model.constraints import get_label_value, parse_label_key
+from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.store import Store
 
 
@@ -62,6 +63,7 @@ class Decision(NamedTuple):
     filters: tuple[str, ...]
     """Names of the filters that applied to this task."""
     preferences: tuple[str, ...]
+    """The spread preferences that applied. Swarm ignores those that don't name a label."""
     candidates: tuple[Candidate, ...]
     """The nodes that were considered: the chosen node, then suitable nodes, best first."""
     reason: str
@@ -125,6 +127,15 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
     if scheduler is not None:
         tracker.copy_failures(scheduler)
     recorder = _DecisionRecorder(tracker, task, now)
+    # The scheduler confirms preassigned tasks first, and they take up room on their nodes.
+    for other in list(tracker.pending.values()):
+        if other.id == task.id:
+            break
+        info, pipeline = tracker.node(other.node_id), FilterPipeline(tracker.volumes)
+        pipeline.prepare(other)
+        if info is not None and pipeline.passes(info):
+            status = replace(other.status, state=TaskState.ASSIGNED)
+            tracker.record_placement(replace(other, status=status), info)
     if task.node_id:
         info = tracker.node(task.node_id)
         return recorder.decide([] if info is None else [info], info)
@@ -171,7 +182,7 @@ class _DecisionRecorder:
         if preassigned and candidates and not candidates[0].fits:
             failed = applicable[candidates[0].passed.index(False)]
             reason = failed.explain(1)
-        preferences = tuple(task.spec.placement.preferences)
+        preferences = tuple(filter(parse_label_key, task.spec.placement.preferences))
         names = tuple(filter.name for filter in applicable)
         return Decision(names, preferences, tuple(candidates), reason, preassigned)
 

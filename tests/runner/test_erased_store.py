@@ -1,0 +1,25 @@
+"""Verdicts after the managers' disks are lost."""
+
+import pytest
+
+import simswarm
+
+
+@pytest.mark.parametrize(
+    ("managers", "verdicts"),
+    [
+        ("m3", ["pass", "pass"]),
+        ("m2, m3", ["undecided", "pass"]),
+        ("m1, m2, m3", ["fail", "undecided"]),
+    ],
+)
+def test_the_store_is_not_intact_without_the_disks_that_held_it(managers, verdicts):
+    run = simswarm.run(f"""\
+simswarm: 1
+cluster: {{managers: 3, workers: 0}}
+events: [{{at: 1s, crash: {{target: [{managers}], lose: disk}}}}]
+expect: [raft: {{committed_lost: 0}}, at_end: raft.members == 3]
+until: 5s
+""")
+
+    assert [result.verdict for result in run.expectations] == verdicts
