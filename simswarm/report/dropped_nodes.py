@@ -10,6 +10,12 @@ from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.worlds.sim.traffic.requests import NO_ENTRY
+
+
+def reword_error(error: str) -> str:
+    """Return a request's error in words that don't blame the nodes when a service is down."""
+    return "no entry node accepts connections" if error == NO_ENTRY else error
 
 
 def describe_dropped_nodes(scenario: Scenario | None, flow_name: str, service: str) -> str:

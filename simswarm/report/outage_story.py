@@ -12,7 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
 from simswarm.report.failure_causes import CauseDescriber
 from simswarm.report.outage_times import OutageDater
 from simswarm.scenario.model import Scenario
@@ -116,7 +116,7 @@ class OutageNarrator:
         reported = self._reported_causes[flow]
         if cause not in reported:
             reported.append(cause)
-            why = error if cause == error else f"{cause} ({error})"
+            why = error if cause == error else f"{cause} ({reword_error(error)})"
             if cause == ALL_DROPPED:
                 why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
             self._add_line(since, f"{_describe_flow(record)} fail: {why}", "")

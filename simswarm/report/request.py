@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from simswarm.report.dropped_nodes import describe_dropped_nodes
+from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
 from simswarm.report.failure_causes import CONTAINER_KINDS, CauseDescriber
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
@@ -78,8 +78,10 @@ def _format_request_summary(request: Record, scenario: Scenario | None) -> str:
     if request["cause"] == ALL_DROPPED:
         reason = describe_dropped_nodes(scenario, request["flow"], request["service"])
         return f"{subject}, {sent}, failed {after}: {reason}"
-    cause = "" if request["cause"] in (None, request["error"]) else f", because {request['cause']}"
-    return f"{subject}, {sent}, failed {after}: {request['error']}{cause}"
+    error = request["error"]
+    if request["cause"] in (None, error):
+        return f"{subject}, {sent}, failed {after}: {error}"
+    return f"{subject}, {sent}, failed {after}: {reword_error(error)}, because {request['cause']}"
 
 
 def _format_call(request: Record, call: Record) -> str:

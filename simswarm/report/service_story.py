@@ -1,13 +1,14 @@
 """Summarises the trace records about services and secrets in a few story sentences.
 
-Records of one service in quick succession (its tasks are scaled, replaced or started) form a burst,
-and a single sentence reports the result of the burst.
+A line such as "web 3 -> 2 tasks" counts the tasks that run, and should run, according to the
+managers. `task_counts.py` decides which changes of that count are reported.
 
 The rest of the story is implemented in `story.py`.
 """
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -17,12 +18,13 @@ from typing import TypeAlias
 from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
 from simswarm.report.job_runs import JobRuns
+from simswarm.report.task_counts import BURST_TIME, LASTING_TIME, CountChange, RunningCount
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
 
-BURST_WINDOW: Duration = 500 * MILLISECOND
-"""The time window within which a service's task changes are summarized together."""
+CAUSE_WINDOW: Duration = 500 * MILLISECOND
+"""The time within which a dependency or an overload explains a failed health check."""
 SETTLING_TIME: Duration = 100 * MILLISECOND
 """The time for which a service must be unchanged before the story reports that all tasks run.
 
@@ -41,6 +43,8 @@ SHORT_ID_LENGTH = 12
 """The number of characters of a task's id that `docker service ps` shows."""
 ENDED = ("complete", "failed", "rejected")
 LIVE = ("new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running")
+RUNNING = ("running", "running")
+"""The state and the desired state of a task that counts as running."""
 
 
 AddLine: TypeAlias = Callable[[Instant, str], None]
@@ -64,27 +68,23 @@ class _ServiceState:
     updating: bool = False
     replicas: int | None = None
     image: str = ""
-    scaled_from: int | None = None
-    """The replica count before the latest change of the spec, if the change has altered it."""
     is_scaled_during_update: bool = False
     """True if the latest change of the spec has scaled an updating service, and kept its image."""
-    burst_at: Instant | None = None
-    reported_wanted: int | None = 0
-    """The desired task count that was last reported. None suppresses the next report."""
-    spec_at: Instant = 0
-    """The time at which an operator last changed the service."""
-    last_end: Instant = 0
-    """The time at which a task last ended."""
-    not_restarted: tuple[int, int] | None = None
-    """The task counts before and after some tasks terminated without being restarted.
-
-    This is reported when the spec changes or the run ends; until then, they may still be restarted.
-    """
+    count: RunningCount = field(default_factory=RunningCount)
+    stopped: set[str] = field(default_factory=set)
+    """The tasks that count as running although their containers have stopped."""
+    is_count_known: bool = False
+    """True once the story has stated how many of the service's tasks run."""
+    exits: dict[str, Instant] = field(default_factory=dict)
+    """Slot, or node of a global task → the time of an exit that no new task has followed yet."""
     failures: int = 0
+    has_hidden_failure: bool = False
+    """True if a failure has been suppressed since all tasks last ran."""
+    has_shown_fault: bool = False
+    """True if the story has shown a failure or a fault since all tasks last ran."""
     reasons: dict[str, None] = field(default_factory=dict)
     waits: dict[str, tuple[Instant, str]] = field(default_factory=dict)
     """Maps each blocked task that is not yet reported to the time and reason of its blocking."""
-    runs: int = 0
 
     def set_task(self, id: str, state: str, desired: str) -> None:
         """Record a task's state."""
@@ -92,10 +92,20 @@ class _ServiceState:
         self.tasks[id] = (state, desired)
         self._update_task_counts(state, desired, 1)
 
+    def track_exit(self, record: TraceRecord) -> None:
+        """Update `exits` for a task's change, which `set_task` must not have recorded yet."""
+        id, desired = str(record.get("task")), record.get("desired")
+        slot = str(record.get("slot") or record.get("assigned"))
+        if id not in self.tasks or desired == "remove":
+            self.exits.pop(slot, None)
+        elif record.get("to") in ENDED and desired != "ready" and not self.is_job:
+            state_before, desired_before = self.tasks[id]
+            if desired_before == "ready" or (desired_before == "running" and state_before in LIVE):
+                self.exits[slot] = record.t
+
     def set_spec(self, replicas: int | None, image: str) -> None:
         """Record the replica count and the image of a new spec."""
-        self.scaled_from = None if replicas in (None, self.replicas) else self.replicas
-        is_only_scaled = self.scaled_from is not None and image == self.image
+        is_only_scaled = replicas != self.replicas and image == self.image
         self.is_scaled_during_update = self.updating and is_only_scaled
         self.replicas, self.image = replicas, image
 
@@ -131,7 +141,8 @@ class ServiceNarrator:
         self._waiting: dict[str, None] = {}
         """Services with blocked tasks whose reasons have not been reported yet."""
         self._open: dict[str, None] = {}
-        """Services with a burst in progress."""
+        """Services that may have unreported changes of their count, or unreported exits."""
+        self._now: Instant = 0
         self._changed: dict[str, Instant] = {}
         """Services to check when all records of this change have been read."""
         self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(
@@ -152,16 +163,18 @@ class ServiceNarrator:
         """Task → the time and node at which its container stopped, whatever the managers see."""
         self._up = False
         self.is_brief = False
-        """True while tasks are expected to move; only an operator's scaling is reported then."""
+        """True while tasks are expected to move; their recovery isn't reported then."""
 
     def reset_baseline(self) -> None:
         """Use the current state as the baseline: only later changes are reported."""
         self._up = True
         for service in self._services.values():
-            service.reported_wanted = service.wanted
+            service.count.take_changes()
+            service.is_count_known = service.running > 0
             service.settled = service.running == service.wanted
-            service.failures = service.runs = 0
-            service.burst_at = service.not_restarted = None
+            service.failures = 0
+            service.has_hidden_failure = False
+            service.exits.clear()
             service.reasons.clear()
             service.waits.clear()
         self._open.clear()
@@ -176,13 +189,13 @@ class ServiceNarrator:
                 service.forget(task)
             else:
                 service.set_task(task, *before)
-            service.reported_wanted = service.wanted
+            self._observe_count(service, self._now)
             service.settled = service.running == service.wanted
-            self._open.pop(name, None)
+            service.exits.clear()
             self._changed.pop(name, None)
 
     def report_due_changes(self, now: Instant) -> None:
-        """Add the overdue story lines: finished bursts of task changes, and long-blocked tasks."""
+        """Add the overdue story lines: lasting task counts, recoveries and long-blocked tasks."""
         for name in list(self._waiting):
             self._report_blocked_tasks(self._services[name], now - MIN_BLOCKED_TIME)
         for name, t in list(self._changed.items()):
@@ -191,9 +204,11 @@ class ServiceNarrator:
                 self._report_convergence(self._services[name], t)
         for name in list(self._open):
             service = self._services[name]
-            assert service.burst_at is not None
-            if now - service.burst_at > BURST_WINDOW:
-                self._end_task_change_burst(service)
+            if service.count.is_lasting(now):
+                self._report_counts(service)
+                self._report_exits_without_restart(service, now - LASTING_TIME)
+                if not service.exits:
+                    del self._open[name]
 
     def close(self) -> None:
         """Report all pending changes at the end of the run."""
@@ -202,19 +217,43 @@ class ServiceNarrator:
         for name, t in self._changed.items():
             self._report_convergence(self._services[name], t)
         for name in list(self._open):
-            self._end_task_change_burst(self._services[name])
-        for service in self._services.values():
-            self._report_tasks_not_restarted(service)
+            self._report_counts(self._services[name])
+            self._report_exits_without_restart(self._services[name], self._now)
 
-    def _report_tasks_not_restarted(self, service: _ServiceState) -> None:
-        if service.not_restarted is None:
-            return
-        (before, left), service.not_restarted = service.not_restarted, None
-        ended = "the exited tasks are" if before - left > 1 else "the exited task is"
-        self._add_line(
-            service.last_end,
-            f"{service.name} {before} -> {_format_task_count(left)}: {ended} not restarted",
-        )
+    def _observe_count(self, service: _ServiceState, t: Instant) -> None:
+        service.stopped = {id for id in service.stopped if service.tasks.get(id) == RUNNING}
+        service.count.observe(t, service.running, len(service.stopped))
+        self._open[service.name] = None
+
+    def _report_counts(self, service: _ServiceState) -> None:
+        """Report the changes that have led to the current number of running tasks."""
+        for change in service.count.take_changes():
+            service.is_count_known = True
+            counts = f"{change.before} -> {_format_task_count(change.after)}"
+            text = f"{service.name} {counts}{_explain_loss(service, change)}"
+            if change.stopped:
+                text += f" (Swarm's count includes {plural(change.stopped, 'stopped container')})"
+            self._add_line(change.t, text)
+
+    def _report_exits_without_restart(self, service: _ServiceState, limit: Instant) -> None:
+        """Report the final exits up to the time `limit` that no count line has mentioned."""
+        times = [service.exits.pop(slot) for slot, t in list(service.exits.items()) if t <= limit]
+        if times:
+            self._add_line(max(times), f"{service.name}: {_describe_final_exits(len(times))}")
+
+    def name_container(self, text: str) -> str:
+        """Replace the task id in the text of a container event by the task's slot and node."""
+        match = re.match(r"container \S+\.(\w+) (.*)", text)
+        if match is None or match[1] not in self._task_records:
+            return text
+        task = self._task_records[match[1]]
+        name = task.get("service") if task.get("slot") is None else format_task_name(task)
+        return f"container {name} on {task.get('assigned')} {match[2]}"
+
+    def on_fault(self) -> None:
+        """Record that the story shows a fault, so that the next recovery is reported as well."""
+        for service in self._services.values():
+            service.has_shown_fault = True
 
     def count_tasks_on_node(self, node: str, *, is_old: bool = False) -> int:
         """Return the number of tasks that should be on a node, or on its previous node object."""
@@ -228,8 +267,6 @@ class ServiceNarrator:
     def on_task(self, record: TraceRecord) -> None:
         """Process a change of a task's state or desired state."""
         service = self._get_service_state(str(record.get("service", "")))
-        service.burst_at = record.t if service.burst_at is None else service.burst_at
-        self._open[service.name] = None
         state, desired = str(record.get("to")), str(record.get("desired"))
         id = str(record.get("task"))
         self._save_task_state_for_undo(service, record, id)
@@ -237,7 +274,9 @@ class ServiceNarrator:
         # A blocked task stays blocked when its desired state advances from `ready` to `running`.
         if state != previous_state or desired in ("shutdown", "remove"):
             service.waits.pop(id, None)
+        service.track_exit(record)
         service.set_task(id, state, desired)
+        self._observe_count(service, record.t)
         if service.is_job and service.job_runs.on_task(record):
             self._report_job_rerun(service, record.t, "is updated without changes")
         self._task_records[id] = record
@@ -249,26 +288,31 @@ class ServiceNarrator:
             node_tasks[id] = None
         else:
             node_tasks.pop(id, None)
-        if state != record.get("from") and state in ENDED:
-            service.last_end = record.t
-            if state != "complete" or not service.is_job:
-                # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
-                was_replaced = previous_desired in ("shutdown", "remove")
-                self._report_task_exit(service, record, was_replaced=was_replaced)
+        has_ended = state != record.get("from") and state in ENDED
+        if has_ended and (state != "complete" or not service.is_job):
+            # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
+            was_replaced = previous_desired in ("shutdown", "remove")
+            self._report_task_exit(service, record, was_replaced=was_replaced)
         self._changed[service.name] = record.t
 
     def track_containers(self, record: TraceRecord) -> None:
-        """Track which containers really run. Records of other subjects are ignored."""
+        """Track which containers really run. Records of other subjects only advance the time."""
+        self._now = record.t
         if record.kind == "process.crash" and record.get("containers") is None:
             for task in self._containers.pop(record.node, {}):
-                self._stopped[task] = record.t, record.node
+                self._on_container_stopped(task, record)
         elif record.kind == "engine.container":
             task, running = str(record.get("task")), self._containers.setdefault(record.node, {})
             if record.get("action") == "start":
                 running[task] = None
             elif record.get("action") == "die":
                 running.pop(task, None)
-                self._stopped.setdefault(task, (record.t, record.node))
+                self._on_container_stopped(task, record)
+
+    def _on_container_stopped(self, task: str, record: TraceRecord) -> None:
+        self._stopped.setdefault(task, (record.t, record.node))
+        if known := self._task_records.get(task):
+            self._get_service_state(str(known.get("service"))).stopped.add(task)
 
     def on_health(self, record: TraceRecord) -> None:
         """Record a health check result, so that the container's later exit can be explained."""
@@ -287,10 +331,10 @@ class ServiceNarrator:
                 f"is unhealthy on {record.node}: it never passed a health check and is stopped"
             )
         need = self._needs.get(id)
-        if need is not None and record.t - need.t <= BURST_WINDOW:
+        if need is not None and record.t - need.t <= CAUSE_WINDOW:
             description += f"; {_describe_dependency(need)}"
         overload = self._overloads.pop(id, None)
-        if overload is not None and record.t - overload.t <= BURST_WINDOW:
+        if overload is not None and record.t - overload.t <= CAUSE_WINDOW:
             description += f"; {describe_overload(overload)}"
         self._unhealthy[id] = description
 
@@ -311,6 +355,7 @@ class ServiceNarrator:
         self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
+        self._observe_count(service, record.t)
         for known in (self._healthy, self._unhealthy, self._needs, self._overloads):
             known.pop(id, None)
 
@@ -342,23 +387,27 @@ class ServiceNarrator:
         """Report that a service was created, changed or removed."""
         service = self._get_service_state(str(record.get("service", "")))
         action = record.get("action")
-        self._report_tasks_not_restarted(service)
-        service.spec_at = record.t
-        service.set_spec(record.get("replicas"), str(record.get("image")))
+        replicas = record.get("replicas")
+        if action == "remove" or (service.running == service.wanted and not service.updating):
+            # The count would have lasted without this change.
+            self._report_counts(service)
+            self._report_exits_without_restart(service, record.t - SETTLING_TIME)
+        if action == "update" and service.replicas not in (None, replicas) and not service.is_job:
+            scale = f"from {service.replicas} to {plural(replicas, 'replica')}"
+            self._add_line(record.t, f"{service.name} is scaled {scale}")
+        service.set_spec(replicas, str(record.get("image")))
         if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
             service.is_job, service.settled = True, False
             service.job_runs.begin_run(record)
             if action == "update":
                 self._report_job_rerun(service, record.t, "is updated")
         if action == "create" and self._up:
-            replicas = record.get("replicas")
             amount = "one task" if replicas is None else _format_task_count(int(replicas))
             if service.is_job:
                 amount += " to complete"
             image = strip_image_digest(str(record.get("image")))
             tasks = f"{amount} of {image}{' per node' if replicas is None else ''}"
             self._add_line(record.t, f"{service.name} is deployed: {tasks}")
-            service.reported_wanted = None if replicas is None else int(replicas)
         elif action == "remove":
             self._add_line(record.t, f"{service.name} is removed")
             self._services.pop(service.name, None)
@@ -382,7 +431,7 @@ class ServiceNarrator:
             "updating": f"update of {service.name} {begins}",
             "paused": f"update of {service.name} is paused: {why}",
             "completed": f"update of {service.name} is complete",
-            "rollback_started": f"update of {service.name} is rolled back: {why}",
+            "rollback_started": f"rollback of {service.name} begins: {why}",
             "rollback_paused": f"rollback of {service.name} is paused: {why}",
             "rollback_completed": f"rollback of {service.name} is complete",
         }.get(state)
@@ -391,15 +440,9 @@ class ServiceNarrator:
                 f"{service.name} stays rolled back, but Swarm changes its update state "
                 "to 'completed' (a quirk of Docker)"
             )
-        was_updating, service.updating = service.updating, state in ("updating", "rollback_started")
+        service.updating = state in ("updating", "rollback_started")
         if sentence:
             self._add_line(record.t, sentence)
-        if was_updating or service.updating:
-            self._report_scaling(service, record.t)
-        if was_updating and not service.updating:
-            # Counts aren't reported during an update, which may have filled or emptied a slot.
-            service.burst_at = record.t
-            self._open[service.name] = None
 
     def _identify_task(self, id: str) -> str:
         """Describe a task so that it can't be mistaken for another task of its slot."""
@@ -423,20 +466,6 @@ class ServiceNarrator:
             for task in newer
         )
 
-    def _report_scaling(self, service: _ServiceState, t: Instant) -> None:
-        """Report a new replica count from the spec, since task counts vary during an update."""
-        before, service.scaled_from = service.scaled_from, None
-        if (
-            before is None
-            or service.replicas is None
-            or service.replicas == service.reported_wanted
-        ):
-            return
-        if service.reported_wanted is not None:
-            before = service.reported_wanted
-        service.reported_wanted = service.replicas
-        self._add_line(t, f"{service.name} {before} -> {_format_task_count(service.replicas)}")
-
     def _save_task_state_for_undo(
         self, service: _ServiceState, record: TraceRecord, task: str
     ) -> None:
@@ -453,19 +482,32 @@ class ServiceNarrator:
             return
         wanted, running = service.wanted, service.running
         complete = running == wanted
-        if complete and not service.settled and wanted and not (service.updating or self.is_brief):
-            self._end_task_change_burst(service)
-            service.runs += 1
-            if service.runs <= MAX_REPEATS:
-                self._add_line(t, self._describe_running_tasks(service, t))
+        if complete and not (service.updating or self.is_brief):
+            if wanted and not service.settled:
+                self._report_recovery(service, t)
+            elif wanted == service.replicas:
+                self._report_counts(service)
         service.settled = complete
+
+    def _report_recovery(self, service: _ServiceState, t: Instant) -> None:
+        """Report that all tasks run, unless the story has shown nothing that says otherwise."""
+        is_shown = service.has_shown_fault or not service.has_hidden_failure
+        service.has_shown_fault = service.has_hidden_failure = False
+        if not is_shown:
+            return
+        if service.is_count_known:
+            self._report_counts(service)
+        else:
+            service.count.take_changes()  # The first start needs no count line of its own.
+            service.is_count_known = True
+        self._add_line(t, self._describe_running_tasks(service, t))
 
     def _describe_running_tasks(self, service: _ServiceState, t: Instant) -> str:
         """State that all tasks run at the time `t`, or that only the managers believe so."""
         stops = [
             self._stopped[task]
             for task, states in service.tasks.items()
-            if states == ("running", "running") and task in self._stopped
+            if states == RUNNING and task in self._stopped
         ]
         nodes = [node for stopped_at, node in stops if stopped_at <= t]
         if service.wanted > 1:
@@ -493,39 +535,15 @@ class ServiceNarrator:
         service.settled = False
         self._add_line(t, f"{service.name} {cause}: the job runs again")
 
-    def _end_task_change_burst(self, service: _ServiceState) -> None:
-        """Finish a burst of task changes, and report the desired task count if it has changed."""
-        at, service.burst_at = service.burst_at, None
-        self._open.pop(service.name, None)
-        wanted, before = service.wanted, service.reported_wanted
-        if at is None or service.is_job or service.updating or wanted == before:
-            return
-        service.reported_wanted = wanted
-        if before is None or (self.is_brief and at - service.spec_at > BURST_WINDOW):
-            return
-        states = service.tasks.values()
-        ended = any(state in ENDED and desired != "remove" for state, desired in states)
-        # tasks that were lost with their node didn't end by themselves
-        lost = any(state in LIVE and desired == "shutdown" for state, desired in states)
-        if wanted < before and ended and at - service.spec_at > BURST_WINDOW and not lost:
-            first = before if service.not_restarted is None else service.not_restarted[0]
-            service.not_restarted = first, wanted
-            return
-        if service.not_restarted is not None and wanted > before:
-            # Some or all of the restarts were only pending.
-            first, _ = service.not_restarted
-            service.not_restarted = (first, wanted) if wanted < first else None
-            return
-        self._report_tasks_not_restarted(service)
-        self._add_line(at, f"{service.name} {before} -> {_format_task_count(wanted)}")
-
     def _report_task_exit(
         self, service: _ServiceState, record: TraceRecord, *, was_replaced: bool
     ) -> None:
         """Report that a task failed, or that a task of a non-job service exited successfully."""
         service.failures += 1
         if service.failures > MAX_REPEATS:
+            service.has_hidden_failure = True
             return
+        service.has_shown_fault = True
         name, node, state = format_task_name(record), record.get("assigned"), record.get("to")
         code = record.get("exit_code")
         reason = str(record.get("error") or "")
@@ -585,6 +603,23 @@ def _describe_dependency(need: TraceRecord) -> str:
     """Describe the unreachable dependency in an `application.needs` record."""
     error = need.get("error")
     return f"{need.get('name')} doesn't respond" + (f" ({error})" if error else "")
+
+
+def _explain_loss(service: _ServiceState, change: CountChange) -> str:
+    """Return a suffix about the final exits in a change, and remove them from `service.exits`."""
+    lost = change.before - change.after
+    slots = [slot for slot, t in service.exits.items() if 0 <= change.t - t < BURST_TIME]
+    if lost <= 0 or not slots:
+        return ""
+    for slot in slots:
+        del service.exits[slot]
+    if len(slots) < lost:
+        return f": {len(slots)} of the {lost} {'is' if len(slots) == 1 else 'are'} not restarted"
+    return f": {_describe_final_exits(len(slots))}"
+
+
+def _describe_final_exits(count: int) -> str:
+    return f"the exited {'task is' if count == 1 else 'tasks are'} not restarted"
 
 
 def _format_task_count(count: int) -> str:

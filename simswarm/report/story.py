@@ -395,6 +395,9 @@ class Story:
             if record.get("action") == "crash":
                 self._report_wiped_managers(record)
             return
+        if record.get("action") in ("container", "crash"):
+            self._services.on_fault()
+            text = self._services.name_container(text)
         if record.t != self._event_at:
             self._concurrent_events.clear()
         self._event, self._event_at = str(id), record.t

@@ -55,7 +55,7 @@ ROLLBACK = "m1", "service.update", {"service": "web", "to": "rollback_started", 
 
 def test_a_culprit_is_not_called_earlier_than_a_replacement_that_has_not_started():
     lines = told(task(1, "failed"), task(2, "pending", "ready", slot=1), ROLLBACK)
-    assert "update of web is rolled back: web.1 on w1 (id t1)" in lines
+    assert "rollback of web begins: web.1 on w1 (id t1)" in lines
 
 
 def test_a_polled_failure_is_reported_as_a_failure_before_the_rollback_that_it_caused():
@@ -64,7 +64,7 @@ def test_a_polled_failure_is_reported_as_a_failure_before_the_rollback_that_it_c
         (*ROLLBACK, 2.0),
         (*task(1, "failed", "shutdown", exit_code=1), 2.02),
     )
-    assert lines[1:3] == [
+    assert lines[:2] == [
         "web.1 fails on w1: exit 1",
-        "update of web is rolled back: web.1 on w1 (id t1)",
+        "rollback of web begins: web.1 on w1 (id t1)",
     ]

@@ -54,7 +54,8 @@ def test_a_cleared_update_status_is_not_reported_as_no_update():
 def test_the_story_shows_a_scale_during_an_update():
     assert [line.split("s  ", 1)[1] for line in run_update_with_scale("10s").story()[1:]] == [
         "update of web begins",
-        "web 3 -> 4 tasks",
+        "web is scaled from 3 to 4 replicas",
         "update of web continues with the new spec",
+        "web 3 -> 4 tasks",
         "update of web is complete",
     ]

@@ -269,7 +269,7 @@ def test_the_story_of_the_demo():
     assert story[0] == "    0.0s  swarm is up, leader m1, term 1"
     assert "   20.3s  m1 loses power" in story
     sentences = [line.split("s  ", 1)[1] for line in story]
-    assert "web 6 -> 12 tasks" in sentences
+    assert "web is scaled from 6 to 12 replicas" in sentences
     assert "all 12 web tasks run" in sentences
     assert "m1 is back, now follower" in sentences
     assert any(sentence.startswith("no leader for ") for sentence in sentences)
