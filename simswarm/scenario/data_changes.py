@@ -52,5 +52,5 @@ def _gets_first_hostname(old: DataDirectory, new: DataDirectory) -> bool:
         return False
     if is_fixed_hostname(old.hostname) or not is_fixed_hostname(new.hostname):
         return False
-    old_parent = old.location.address.removesuffix(f"/{old.hostname}")
-    return new.location.address == f"{old_parent}/{new.hostname}"
+    old_parent = old.location.address.removesuffix(old.path.removeprefix(old.base))
+    return new.location.address == old_parent + new.path.removeprefix(new.base)

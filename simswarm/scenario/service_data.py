@@ -51,7 +51,14 @@ class DataDirectory(Value, frozen=True):
     """True if a second server in this directory can damage the data."""
     content: Content = "data"
     hostname: str | None = None
-    """The service's `hostname`, which may be empty, if the directory is named after the host."""
+    """The host, if the directory is named `node@host`. If the host is empty, and so unknown, `path`
+    is the parent directory.
+    """
+
+    @property
+    def base(self) -> str:
+        """The path without the subdirectory that the server names after itself."""
+        return posixpath.dirname(self.path) if self.hostname else self.path
 
     def has_same_files(self, other: DataDirectory) -> bool:
         """Return True if two directories within one scope refer to the same data."""
@@ -73,6 +80,8 @@ class ServiceData(Value, frozen=True):
     directories: tuple[DataDirectory, ...] = ()
     is_in_memory: bool = False
     """True if the command turns persistence off, so the server writes to no directory."""
+    read_only_target: str | None = None
+    """The container path of a read-only mount that covers a data directory of the server."""
 
     @property
     def mounted(self) -> list[DataDirectory]:
@@ -109,7 +118,10 @@ def find_service_data(
     runs_server = _runs_server(image, container)
     if state == "none":
         return ServiceData(image, runs_server)
-    own = list(_find_program_directories(image, container, shared)) if runs_server else []
+    found = list(_find_program_directories(image, container, shared)) if runs_server else []
+    targets = [_find_read_only_target(entry.path, container) for entry in found]
+    own = [entry for entry, target in zip(found, targets, strict=True) if target is None]
+    read_only_target = next(filter(None, targets), None)
     writable = [
         DataDirectory(mount.target, location, content=content)
         for mount in container.mounts
@@ -125,7 +137,7 @@ def find_service_data(
     if own:
         pattern = image.in_memory_command
         is_in_memory = bool(pattern and re.search(pattern, _join_command(container), re.DOTALL))
-        return ServiceData(image, runs_server, (*own, *others), is_in_memory)
+        return ServiceData(image, runs_server, (*own, *others), is_in_memory, read_only_target)
     if runs_server and image.is_exclusive and not _has_variable_directory(image, container):
         others = [replace(entry, is_exclusive=True) for entry in others]
     # A named volume is there to keep something. For a store, even a log can be the data.
@@ -135,12 +147,24 @@ def find_service_data(
         if state == "volume"
         or (entry.location.kind == "volume" and (entry.content != "logs" or is_data_server))
     ]
-    return ServiceData(image, runs_server, tuple(others or kept))
+    return ServiceData(image, runs_server, tuple(others or kept), read_only_target=read_only_target)
 
 
-def find_mount_point(image: KnownImage, directory: str) -> str:
+def find_mount_point(image: KnownImage, directory: DataDirectory) -> str:
     """Return the container path at which a volume must be mounted to keep a data directory."""
-    return next((path for path in image.volumes if is_inside(directory, path)), directory)
+    return next((path for path in image.volumes if is_inside(directory.path, path)), directory.base)
+
+
+def get_node_name_setting(image: KnownImage, container: ContainerSpec) -> str:
+    """Return the value of the variable that sets the server's node name; empty if it is unset."""
+    variables = dict(variable.partition("=")[::2] for variable in container.env)
+    return variables.get(image.node_name_variable or "", "")
+
+
+def has_identity_of_node(container: ContainerSpec) -> bool:
+    """Return True if templates name a service's tasks after their nodes, never their slots."""
+    settings = " ".join((container.hostname, *container.env))
+    return ".Node." in settings and ".Task." not in settings
 
 
 def is_fixed_hostname(name: str) -> bool:
@@ -253,14 +277,21 @@ def _find_program_directories(
         if not written.startswith("/") or "$" in written:
             continue  # Only the mounts show where such a directory is.
         path, is_exclusive = posixpath.normpath(written), image.is_exclusive
-        if image.has_directory_per_hostname:
-            path = posixpath.join(path, container.hostname).rstrip("/")
-            is_exclusive = is_exclusive and bool(container.hostname)
+        hostname = None
+        if image.node_name:
+            node, _, host = get_node_name_setting(image, container).partition("@")
+            hostname = host or container.hostname
+            if hostname:
+                path = posixpath.join(path, f"{node or image.node_name}@{hostname}")
+            is_exclusive = is_exclusive and bool(hostname)
         location = locate_directory(path, container.mounts, image.volumes, shared)
-        around = [mount for mount in container.mounts if is_inside(path, mount.target)]
-        innermost = max(around, key=lambda mount: len(mount.target), default=None)
-        if innermost is None or not innermost.read_only:
-            hostname = container.hostname if image.has_directory_per_hostname else None
-            yield DataDirectory(
-                path, location, is_exact=True, is_exclusive=is_exclusive, hostname=hostname
-            )
+        yield DataDirectory(
+            path, location, is_exact=True, is_exclusive=is_exclusive, hostname=hostname
+        )
+
+
+def _find_read_only_target(path: str, container: ContainerSpec) -> str | None:
+    """Return the target of the innermost mount around a path, if that mount is read-only."""
+    around = [mount for mount in container.mounts if is_inside(path, mount.target)]
+    innermost = max(around, key=lambda mount: len(mount.target), default=None)
+    return innermost.target if innermost is not None and innermost.read_only else None

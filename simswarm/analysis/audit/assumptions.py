@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from simswarm.analysis.audit.checks.host_names import list_unknown_hosts
+from simswarm.analysis.audit.checks.host_names import find_intended_name, list_unknown_hosts
 from simswarm.analysis.audit.checks.limitations import must_run_alone
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
@@ -21,6 +21,7 @@ from simswarm.runner.results.default_network import (
 )
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import satisfies
@@ -235,8 +236,12 @@ def _list_guessed_data_directories(setup: Setup) -> Iterator[RoutineAssumption]:
 
 def list_host_assumptions(audit_input: AuditInput) -> Iterator[RoutineAssumption]:
     """Yield the assumption that the hosts which are no service of the complete stacks exist."""
-    unknown = list_unknown_hosts(audit_input)
-    uses = [(caller, mention) for caller, mention in unknown if not mention.is_redacted]
+    services = Services(audit_input.scenario)
+    uses = [
+        (caller, mention)
+        for caller, mention in list_unknown_hosts(audit_input)
+        if not mention.is_redacted and not find_intended_name(mention.host, caller, services)
+    ]
     if hosts := list(dict.fromkeys(mention.host for _, mention in uses)):
         places = dict.fromkeys(f"{mention.evidence} in {caller.name}" for caller, mention in uses)
         yield RoutineAssumption(

@@ -21,6 +21,7 @@ from simswarm.analysis.audit.assumptions import (
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.checks.findings import Finding, Key
+from simswarm.analysis.audit.checks.host_names import describe_misspelled_hosts
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.readers import describe_doubtful_readers
 from simswarm.analysis.audit.checks.replication import (
@@ -171,6 +172,7 @@ class _AuditState:
             *describe_doubtful_readers(results.setup),
             *describe_unmounted_paths(results.setup),
             *describe_separate_databases(results.setup),
+            *describe_misspelled_hosts(audit_input),
         )
         effects = summarize_effects(results.setup, results.observations)
         reported = {

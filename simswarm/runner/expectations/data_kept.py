@@ -4,6 +4,7 @@ A task's predecessor is the last container that started in its slot, or for a gl
 node. The data is kept only if the new task gets all of its predecessor's data directories, as
 `scenario/service_data.py` defines them. A task that returns to a node finds an old copy there,
 which is not what its predecessor wrote to. Two servers in one directory also fail the expectation.
+Tasks that are named after their nodes may exchange nodes, because their slots mean nothing to them.
 
 The warnings about data left behind, which every run gets, come from `report/left_data.py`.
 """
@@ -18,6 +19,7 @@ from simswarm.runner.state.data_use import Storage, Writer
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import expect as model
+from simswarm.scenario.service_data import has_identity_of_node
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Task, TaskState
@@ -99,6 +101,8 @@ class DataKeptChecker(AlwaysChecker):
 
     def _on_task_started(self, task: Task, now: Instant) -> None:
         slot, writer = self.view.committed.slot_name(task), self.view.data.build_writer(task)
+        if has_identity_of_node(task.spec.container):
+            self._exchange_predecessors(slot, writer)
         before, self._writers[slot] = self._writers.get(slot), writer
         if not self.is_open(now) or (before is not None and before.task == task.id):
             return
@@ -113,6 +117,22 @@ class DataKeptChecker(AlwaysChecker):
             started = f"{slot} started on {writer.node} at {seconds(now)}"
             self._add_loss(missing_data.cause, f"{started} {missing_data.description}")
 
+    def _exchange_predecessors(self, slot: str, writer: Writer) -> None:
+        """Let a task succeed the outgoing task of another slot, if it has taken over that data.
+
+        The next task of the other slot must then get the data that this slot has left.
+        """
+        service, before = self._service, self._writers.get(slot)
+        if service is None or before is None or not self._describe_missing_data(before, writer):
+            return
+        for other_slot, desired in self._find_desired_tasks(service).items():
+            other = self._writers.get(other_slot)
+            if other is None or other.task == desired.id or other.node != writer.node:
+                continue
+            if not self._describe_missing_data(other, writer):
+                self._writers[slot], self._writers[other_slot] = other, before
+                return
+
     def _add_loss(self, cause: str, description: str) -> None:
         self._first_loss_cause = self._first_loss_cause or cause
         self.losses.append(description)
@@ -122,6 +142,9 @@ class DataKeptChecker(AlwaysChecker):
         if before.is_in_memory:
             description = "without its predecessor's data: the command turns persistence off"
             return _MissingData("no persistence", description)
+        if before.read_only_target and not before.storage:
+            description = f"without its predecessor's files: {before.read_only_target} is read-only"
+            return _MissingData("read-only mount", description)
         if not before.has_mounts or not before.storage:
             lack = "no volume for its data" if before.has_mounts else "no volume"
             description = f"without its predecessor's files: {self.check.service} had {lack}"
@@ -237,6 +260,9 @@ class DataKeptChecker(AlwaysChecker):
         if not self._writers:
             return f"no task of {service} has started"
         writers = self._writers.values()
+        for writer in writers:
+            if writer.read_only_target and not writer.storage:
+                return f"{service} can't write its data to {writer.read_only_target}: remove :ro"
         if not self._has_no_state and not any(
             writer.has_mounts and writer.storage for writer in writers
         ):
@@ -250,10 +276,12 @@ class DataKeptChecker(AlwaysChecker):
                     "start without data"
                 )
             for storage in writer.storage:
-                if storage.directory.location.kind == "unmounted":
+                directory = storage.directory
+                if directory.location.kind == "unmounted":
+                    where = f"at {directory.base}" if directory.hostname else "there"
                     return (
-                        f"no volume of {service} holds {storage.directory.path}, so its next task "
-                        "would start without data: mount a volume there"
+                        f"no volume of {service} holds {directory.path}, so its next task "
+                        f"would start without data: mount a volume {where}"
                     )
         if awaited := self._find_pending_slots():
             return f"the run ended before a new task of {awaited[0]} started"

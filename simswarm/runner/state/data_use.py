@@ -58,6 +58,8 @@ class Writer(NamedTuple):
     has_mounts: bool
     is_in_memory: bool
     """True if the command turns persistence off."""
+    read_only_target: str | None
+    """The container path of a read-only mount that covers a data directory."""
 
     @property
     def has_mounted_data(self) -> bool:
@@ -169,6 +171,7 @@ class DataUse:
             image=strip_image_digest(container.image),
             has_mounts=bool(container.mounts),
             is_in_memory=data.is_in_memory,
+            read_only_target=data.read_only_target,
         )
 
     def _is_running(self, writer: Writer) -> bool:

@@ -85,7 +85,7 @@ def _lint_unmounted_data(
     if data.mounted and data.unmounted:
         directory, image = data.unmounted[0].path, spec.task.container.image
         message = f"no volume of '{spec.name}' holds {directory}, where {image} stores its data"
-        volume = find_mount_point(data.image, directory)
+        volume = find_mount_point(data.image, data.unmounted[0])
         hint = f"mount a volume at {volume}, or set the image's 'data' under 'images'"
         yield stack.document.problem("W251", message, stack.path(spec.name, "volumes"), hint)
 

@@ -77,7 +77,10 @@ def _report_missing_volume(profile: Profile) -> Weakness:
     name, data = profile.name, profile.storage.data
     message = f"{name} has no volume for its data, so each new task starts empty"
     cause = "every deploy and restart creates a new container"
-    if data.mounted and data.unmounted:
+    if data.read_only_target:
+        message = f"{name} can't write its data, because {data.read_only_target} is read-only"
+        cause = "a server on a read-only mount fails to start, or keeps nothing"
+    elif data.mounted and data.unmounted:
         used, mounted = data.unmounted[0].path, data.mounted[0].path
         message = f"{name} stores its data in {used}, but its volume is at {mounted}"
         cause = "the data is on no volume of the service, so each new task starts empty"
@@ -94,10 +97,13 @@ def _report_missing_volume(profile: Profile) -> Weakness:
 
 
 def _report_missing_hostname(profile: Profile) -> Weakness:
+    lack, source = "no fixed hostname", "the host name"
+    if variable := profile.storage.changing_name_variable:
+        lack, source = "no fixed node name", variable
     return Weakness(
         "data-left-behind",
-        f"{profile.name} has no fixed hostname, so each new task starts empty",
-        "it names its data directory after the host name, which changes with every container",
+        f"{profile.name} has {lack}, so each new task starts empty",
+        f"it names its data directory after {source}, which changes with every container",
         ("volumes",),
         assumptions=("no script or configuration file sets the server's node name",),
         expectation=_expect_same_container(profile.name),

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
+from string import digits
 from typing import NamedTuple
 
 from simswarm.analysis.audit.checks.deploy import DeployWeakness
@@ -44,6 +46,41 @@ def list_unknown_hosts(audit_input: AuditInput) -> Iterator[tuple[KnownService, 
             for mention in find_unknown_hosts(caller, services):
                 if mention.host.lower() not in nodes:
                     yield caller, mention
+
+
+def find_intended_name(host: str, caller: KnownService, services: Services) -> str | None:
+    """Return the name or alias of another service that an unknown host seems to misspell."""
+    names = {
+        name
+        for service in services
+        if service.name != caller.name
+        for name in (service.short_name.lower(), *chain.from_iterable(service.names.values()))
+    }
+    return next((name for name in sorted(names) if _is_misspelling(host.lower(), name)), None)
+
+
+def _is_misspelling(host: str, name: str) -> bool:
+    """Return True if two names differ by one added, dropped, replaced or transposed character."""
+    if host.rstrip(digits) == name.rstrip(digits):
+        return False  # Next to a service db1, the host db2 is most likely another server.
+    while host and name and host[0] == name[0]:
+        host, name = host[1:], name[1:]
+    is_transposed = host[:2] == name[:2][::-1] and host[2:] == name[2:]
+    return is_transposed or host[1:] in (name, name[1:]) or host == name[1:]
+
+
+def describe_misspelled_hosts(audit_input: AuditInput) -> Iterator[str]:
+    """Yield a "not checked" line for each unknown host that is almost the name of a service."""
+    services = Services(audit_input.scenario)
+    places: dict[tuple[str, str], list[str]] = {}
+    for caller, mention in list_unknown_hosts(audit_input):
+        if not mention.is_redacted and (name := find_intended_name(mention.host, caller, services)):
+            places.setdefault((mention.host, name), []).append(f"{mention.place} of {caller.name}")
+    for (host, name), uses in places.items():
+        yield (
+            f"whether '{host}' resolves ({', '.join(uses)}): it names no service; did you mean "
+            f"'{name}'? If not, list the real calls under applications.SERVICE.calls"
+        )
 
 
 def describe_ambiguous_hosts(setup: Setup) -> Iterator[str]:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Pin, Proposal
-from simswarm.analysis.audit.fixes.safety import IF_SERVER, ONE_TASK_PER_COPY
+from simswarm.analysis.audit.fixes.safety import IF_SERVER, advise_on_copies
 from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import count_required_nodes
@@ -49,15 +49,21 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
         return Proposal(description, keys, tuple(tradeoff), pin)
     # Pinning several tasks to one node would remove their redundancy, and make them share the data.
     where = "on a pinned node" if profile.tasks == 1 else "for each task, with one task per node"
+    if target := profile.storage.data.read_only_target:
+        return Proposal(f"remove :ro (or read_only: true) from the mount at {target}")
     if unmounted := profile.storage.data.unmounted:
-        path = find_mount_point(profile.storage.data.image, unmounted[0].path)
+        path = find_mount_point(profile.storage.data.image, unmounted[0])
         return Proposal(f"back up the data, then restore it into a volume at {path} {where}")
     if profile.storage.is_volume_missing or profile.storage.unnamed:
         return Proposal(f"back up the data, then restore it into a named volume {where}")
     if profile.storage.lacks_hostname:
+        setting, command = "hostname", "hostname"
+        if variable := profile.storage.changing_name_variable:
+            setting, command = variable, f"printenv {variable}"
         return Proposal(
-            "set hostname to the name that its container has now (docker exec CONTAINER hostname), "
-            f"and keep the volume {where}; under any other name it starts empty once more"
+            f"set {setting} to the name that its container has now (docker exec CONTAINER "
+            f"{command}), or any fixed name, if it isn't deployed yet; keep the volume {where}; "
+            "under a new name, a deployed server starts empty once more"
         )
     if data_nodes and set(data_nodes) <= set(profile.absent_nodes):
         return Proposal(
@@ -78,7 +84,7 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
             "them all to that node"
         )
     if profile.storage.is_store:
-        return Proposal(ONE_TASK_PER_COPY)
+        return Proposal(advise_on_copies(profile))
     return Proposal(
         "merge the copies of the data; then run one pinned replica, or use shared storage if "
         "several tasks may write to the same files"

@@ -26,8 +26,8 @@ from simswarm.analysis.audit.fixes.safety import (
     IF_CAPACITY,
     IF_SERVER,
     IF_STATELESS,
-    ONE_TASK_PER_COPY,
     UNSAFE,
+    advise_on_copies,
     is_capacity_unknown,
     is_data_safe_during_restart,
     is_restart_triggering_key,
@@ -206,7 +206,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
                 "that only one node can attach"
             )
         case "two-writers" if profile.tasks > 1 and profile.storage.local:
-            return Proposal(ONE_TASK_PER_COPY)
+            return Proposal(advise_on_copies(profile))
         case "two-writers" if not isinstance(finding.experiment, Release):
             return Proposal("give each service its own volume or directory")
         case "two-writers" if profile.tasks > 1:

@@ -11,11 +11,27 @@ UNSAFE = "this restarts the task, so first make sure that it keeps its data"
 IF_STATELESS = "if it keeps no state in its container"
 AFTER_PIN = "but only together with the pin, because it restarts the task"
 IF_SERVER = "unless it is a one-off command, which any change would run again"
-ONE_TASK_PER_COPY = (
-    "if the tasks replicate each other, allow only the nodes that have their data, with "
-    "max_replicas_per_node: 1; otherwise merge the data, and run one pinned replica"
-)
 IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
+
+
+def advise_on_copies(profile: Profile) -> str:
+    """Return the step that a service still lacks to keep each task with its copy of the data."""
+    container = profile.spec.task.container
+    sources = (mount.source for mount in container.mounts)
+    if any(".Task.Slot" in text for text in (container.hostname, *container.env, *sources)):
+        return (
+            "Swarm doesn't keep a slot on its node, so replace {{.Task.Slot}} with one service per "
+            "task, each with its present names, and pinned to the node that has its data"
+        )
+    step = "allow only the nodes that have their data"
+    if get_max_tasks_per_node(profile.spec) != 1 and profile.is_replicated:
+        step += ", with max_replicas_per_node: 1"
+    elif len(profile.nodes) <= profile.tasks and not profile.absent_nodes:
+        step = "run one service per task, each pinned to the node that has its data"
+    return (
+        f"if the tasks replicate each other, {step}; "
+        "otherwise merge the data, and run one pinned replica"
+    )
 
 
 def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:

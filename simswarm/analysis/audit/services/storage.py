@@ -17,6 +17,7 @@ from simswarm.scenario.service_data import (
     DataDirectory,
     ServiceData,
     find_service_data,
+    get_node_name_setting,
     is_fixed_hostname,
 )
 from simswarm.scenario.services import KnownService
@@ -66,6 +67,8 @@ class Storage(NamedTuple):
     """
     lacks_hostname: bool = False
     """True if the data directory is named after a host name that changes with every task."""
+    changing_name_variable: str | None = None
+    """The variable that causes `lacks_hostname`, unless the cause is the `hostname` setting."""
 
     @property
     def is_exclusive(self) -> bool:
@@ -118,19 +121,31 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
         if not any(is_inside(location.name, root) for root in shared)
     )
     needs_volume = state == "volume" or (state != "none" and _must_keep_data(service, data))
+    # A program that can run from memory may only load its data from a read-only mount.
+    must_write = data.image.holds in ("database", "store") and not data.image.in_memory_command
+    is_unwritable = must_write and data.read_only_target is not None
+    name_variable = _find_changing_name_variable(container, data)
     return Storage(
         data=data,
         is_database=data.image.holds == "database",
         is_store=data.image.holds in ("database", "store", "files"),
         is_writable=bool(writable),
-        is_volume_missing=bool(data.unmounted) if mounted else needs_volume,
+        is_volume_missing=is_unwritable or (bool(data.unmounted) if mounted else needs_volume),
         local=local,
         read=_list_local_data(read),
         uncertain_directories=uncertain_directories,
         seems_shared=any(location.is_assumed_shared for location in mounted),
         has_data_mount=bool(mounted),
-        lacks_hostname=bool(mounted) and _lacks_hostname(service, data),
+        lacks_hostname=bool(mounted) and (bool(name_variable) or _lacks_hostname(service, data)),
+        changing_name_variable=name_variable,
     )
+
+
+def _find_changing_name_variable(container: ContainerSpec, data: ServiceData) -> str | None:
+    """Return the variable that gives each task of a server another node name, if there is one."""
+    name = get_node_name_setting(data.image, container)
+    is_changing = data.runs_server and name and not is_fixed_hostname(name)
+    return data.image.node_name_variable if is_changing else None
 
 
 def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
@@ -138,10 +153,8 @@ def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
     task, variable = service.spec.task, data.image.node_name_variable
     if variable is None or not data.runs_server:
         return False
-    name = task.container.hostname
-    for setting in task.container.env:
-        if setting.startswith(f"{variable}=") and "@" in setting:
-            name = setting
+    host = get_node_name_setting(data.image, task.container).partition("@")[2]
+    name = host or task.container.hostname
     if not name:  # Docker uses the container's ID, or on the host network the node's name.
         return not any(network.target == "host" for network in task.networks)
     return not is_fixed_hostname(name)

@@ -64,10 +64,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """A regular expression for the commands with which the server writes no data to disk."""
     no_data_with: tuple[str, ...] = ()
     """The variables (`NAME=value`) that together give the server a role without data."""
-    has_directory_per_hostname: bool = False
-    """True if the server writes to a subdirectory that is named after the container's host name."""
+    node_name: str | None = None
+    """The default `node`, if the server writes to a subdirectory that is named `node@host`."""
     node_name_variable: str | None = None
-    """The variable (`NAME=node@host`) without which that subdirectory needs a fixed host name."""
+    """The variable that sets `node` or `node@host`. The default `host` is the container's."""
     refuses_downgrades: bool = False
     """True if the server refuses the data of a later minor version."""
     server: tuple[str, ...] = ()

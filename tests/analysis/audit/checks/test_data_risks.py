@@ -124,8 +124,8 @@ RISKS = {
         "an external database",
     ),
     "node name": (
-        stack("rabbitmq:4", "/var/lib/rabbitmq", environment={"RABBITMQ_NODENAME": "a@mq"}),
-        stack("rabbitmq:4", "/var/lib/rabbitmq", environment={"RABBITMQ_NODENAME": "b@mq"}),
+        stack("rabbitmq:4", "/var/lib/rabbitmq", environment={"RABBITMQ_NODENAME": "a"}),
+        stack("rabbitmq:4", "/var/lib/rabbitmq", environment={"RABBITMQ_NODENAME": "b"}),
         Doubt,
         "RABBITMQ_NODENAME",
     ),

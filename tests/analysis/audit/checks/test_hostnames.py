@@ -6,6 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.audit.checks.data_risks import Caveat, Doubt
+from simswarm.analysis.audit.fixes.pins import propose_data_fix
 from tests.analysis.audit.audited import audited
 from tests.analysis.audit.checks.test_data_risks import find_risks, stack
 from tests.analysis.audit.probed import TWO_NODES, set_up
@@ -75,3 +76,61 @@ def test_a_new_hostname_is_a_loss_only_if_the_directory_is_certain_to_differ(
 ):
     outcome = deploy(tmp_path, queue(**old), queue(hostname="3f9c2a71be04", **new))
     assert bool(outcome.findings) is is_lost
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "is_missing"),
+    [("", "rabbit@mq", False), ("", "mq", True), ("hare", "hare@mq", False), ("a@b", "a@b", False)],
+)
+def test_the_data_directory_has_the_node_name(tmp_path, name, target, is_missing):
+    environment = {"RABBITMQ_MNESIA_BASE": "/base", "RABBITMQ_NODENAME": name}
+    keys = {"hostname": "mq", "environment": environment, "volumes": [f"data:/base/{target}"]}
+    setup = set_up(tmp_path, {"mq": QUEUE | keys})
+    profile = setup.profiles["mq"]
+    assert profile.storage.is_volume_missing is is_missing
+    if is_missing:
+        assert "a volume at /base on" in propose_data_fix(setup, profile, None).description
+
+
+@pytest.mark.parametrize(
+    ("keys", "advice"),
+    [
+        ({}, "or any fixed name, if it isn't deployed yet"),
+        ({"environment": ["RABBITMQ_NODENAME=rabbit@{{.Task.ID}}"]}, "set RABBITMQ_NODENAME to"),
+        ({"volumes": ["data:/var/lib/rabbitmq:ro"]}, "remove :ro"),
+    ],
+)
+def test_the_advice_names_the_setting_that_loses_the_data(tmp_path, keys, advice):
+    setup = set_up(tmp_path, {"mq": QUEUE | keys})
+    profile = setup.profiles["mq"]
+    assert profile.storage.lacks_hostname or profile.storage.is_volume_missing
+    assert advice in propose_data_fix(setup, profile, None).description
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("template", "workers", "advice"),
+    [
+        ("Node.Hostname", 0, None),
+        ("Node.Hostname", 1, "allow only the nodes that have their data;"),
+        ("Task.Slot", 0, "one service per task"),
+    ],
+)
+def test_only_tasks_named_after_their_nodes_may_exchange_them(tmp_path, template, workers, advice):
+    policy = {
+        "replicas": 3,
+        "update_config": {"parallelism": 0},
+        "placement": {"max_replicas_per_node": 1},
+    }
+    service = QUEUE | {"hostname": f"mq-{{{{.{template}}}}}", "deploy": policy}
+    report = audited(tmp_path, {"mq": service}, cluster={"managers": 3, "workers": workers})
+    losses = [entry for entry in report.entries if entry.finding.check == "data-left-behind"]
+    assert [advice in entry.advice for entry in losses] == ([True] if advice else [])
+
+
+@pytest.mark.slow
+def test_a_new_node_name_is_a_loss(tmp_path):
+    old, new = (queue(environment={"RABBITMQ_NODENAME": name}) for name in ("a@mq", "b@mq"))
+    assert [finding.check for finding in deploy(tmp_path, old, new).findings] == [
+        "data-left-behind"
+    ]

@@ -74,7 +74,7 @@ def test_the_scenario_of_a_lost_host_shows_the_caller_down(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("host", "count"), [("bd", 1), ("db", 0), ("localhost", 0), ("10.0.0.5", 0), ("a.example", 0)]
+    ("host", "count"), [("crm", 1), ("db", 0), ("localhost", 0), ("10.0.0.5", 0), ("a.example", 0)]
 )
 def test_an_unknown_single_label_host_is_an_assumption(tmp_path, host, count):
     setup = set_up(tmp_path, {"api": client(host), "db": DB})
