@@ -151,6 +151,8 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
         f"{plural(counterexample.runs, 'more run')}, {outcome}",
         *list_caveats(counterexample),
     )
+    if (finished_run.scenario.hunt or {}).get("core"):
+        put("In addition, only x-hunt.core members are healed; see x-hunt.outside for the others.")
     if page is not None:
         put(f"page   {page}")
     if path is None:

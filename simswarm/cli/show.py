@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from simswarm.scenario.model import Scenario
 
 REMARK_COLUMN = 64
+MAX_VIOLATIONS = 3
+"""The violations shown for each invariant; later ones usually follow from the first."""
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
 STATUSES: dict[str, Status] = {"pass": "passed", "fail": "failed", "undecided": "undecided"}
 VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
@@ -115,8 +117,11 @@ def print_checks(run: Run) -> None:
         if premise.line and run.scenario.file:
             print_text(f"        at {run.scenario.file}:{premise.line}")
     for invariant in run.invariants:
-        for violation in invariant.violations:
+        shown = invariant.violations if state.verbose else invariant.violations[:MAX_VIOLATIONS]
+        for violation in shown:
             _print_verdict("fail", f"{invariant.name}: {violation}")
+        if omitted := len(invariant.violations) - len(shown):
+            print_text(f"        and {omitted} more; -v shows all")
         if state.verbose and invariant.holds and not invariant.checked:
             print_text(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:

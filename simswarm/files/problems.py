@@ -109,6 +109,10 @@ class ScenarioErrors(ScenarioError):
         self.problems = tuple(problems)
         super().__init__(printable("\n".join(problem.text() for problem in self.problems)))
 
+    def __reduce__(self) -> tuple[type[ScenarioErrors], tuple[tuple[Problem, ...]]]:
+        # Worker processes pickle errors, and by default the message would become the argument.
+        return ScenarioErrors, (self.problems,)
+
 
 class InvalidYaml(ScenarioErrors):
     """A stack file isn't YAML. `docker_message` is docker's error, whose line may be inexact."""

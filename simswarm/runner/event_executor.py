@@ -18,6 +18,7 @@ from itertools import combinations, product
 from typing import Any, NamedTuple, assert_never
 
 from simswarm.docker.client import Done, operations
+from simswarm.docker.client.commands import is_read_only
 from simswarm.docker.client.commands.service import UpdateCommand
 from simswarm.docker.client.pinning import find_unpinned_images
 from simswarm.runner.boots import BootTracker
@@ -282,7 +283,9 @@ class EventExecutor:
             reason = ""
         else:
             reason = idle
-        self._view.action_results.record_event(event.id, "" if event.may_fail else reason)
+        self._view.action_results.record_event(
+            event.id, "" if event.may_fail else reason, is_read_only=_is_read_only(event.action)
+        )
         # a node that is down or paused already has the fault that the event asks for
         is_already_active = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
         if reason and not is_already_active and not isinstance(event.action, actions.Note):
@@ -966,6 +969,13 @@ class EventExecutor:
         remark = f"the container {wanted.service}.{place} is not running: the event has no effect"
         self._record_firing(event, (), text, [remark], idle=True)
         return UndoAction()
+
+
+def _is_read_only(action: actions.Action) -> bool:
+    """Return True if an action can't be the reason why the swarm's state changes."""
+    if isinstance(action, actions.Docker):
+        return action.parsed is None or is_read_only(action.command)
+    return isinstance(action, actions.Note | actions.Request)
 
 
 def _format_groups(sides: Sequence[Sequence[str]]) -> str:

@@ -746,6 +746,11 @@ class ScenarioRunner:
         warnings += format_lost_quorum_notes(self.simulation.view)
         warnings += format_stall_notes(self.world.trace)
         warnings += format_leak_notes(self.world)
+        warnings += [
+            f"the rollback of {facts.name} hadn't finished at the end"
+            for facts in services
+            if facts.update_outcome == "rollback_started"
+        ]
         warnings += format_unbound_task_notes(self.simulation.view.truth)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 

@@ -34,3 +34,15 @@ def test_a_failure_of_docker_has_another_status_than_that_of_a_container() -> No
 
 def test_a_program_that_is_not_executable_has_status_126() -> None:
     assert get_run_failure_status(f'{FROM_DAEMON}exec: "/etc": permission denied') == 126
+
+
+@pytest.mark.slow
+def test_docker_run_warns_about_a_flag_that_is_not_simulated() -> None:
+    ignored, plain = (
+        "docker run -d --restart always -m 1g nginx",
+        "docker run -d --restart no nginx",
+    )
+    transcript = run_script(f"{ignored}\n{plain}", nodes=["node1"])
+    assert "--restart is not simulated" in transcript.output(ignored)
+    assert "--memory is not simulated" in transcript.output(ignored)
+    assert "not simulated" not in transcript.output(plain)

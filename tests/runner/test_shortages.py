@@ -44,7 +44,12 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             "has no task at the end: no ready, active node ",
         ),
         ("", "", EXITS, r"runs 0 of 1 task .* the previous task has failed on .*exit \(3\)"),
-        (f"deploy: {{mode: global, {ONCE}}}", "", EXITS, "runs 0 of 2 tasks .*web.m1 has failed"),
+        (
+            f"deploy: {{mode: global, {ONCE}}}",
+            "",
+            EXITS,
+            "has no running task on .*web.m1 has failed.*neither restarts",
+        ),
         (f"deploy: {{mode: replicated-job, {ONCE}}}", "", EXITS, "has completed 0 of 1 task "),
         ("healthcheck: {test: x, interval: 1s}", "", "{healthy: never}", r".*\(unhealthy\)"),
         (

@@ -10,6 +10,7 @@ A place in a stack file is NAME:LINE:COLUMN.
 
 from __future__ import annotations
 
+import pickle
 import re
 from pathlib import Path
 
@@ -106,3 +107,11 @@ def test_reports_are_readable(path):
         if problem.excerpt:
             caret = rest[-1]
             assert caret.index("^") - len("      | ") == problem.column - 1
+
+
+def test_errors_keep_their_problems_when_a_worker_process_returns_them():
+    errors = ScenarioErrors(check(FILES[0]))
+
+    copy = pickle.loads(pickle.dumps(errors))
+
+    assert (copy.problems, copy.message) == (errors.problems, errors.message)

@@ -31,6 +31,20 @@ def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason,
     assert [reason in message for message in messages] == ([] if may_fail else [True])
 
 
+@pytest.mark.parametrize(("seconds", "count"), [(0, 1), (0.01, 0)])
+def test_a_fault_that_is_undone_before_time_passes_is_reported(seconds, count):
+    swarm = RecordedCluster(1, 1)
+    swarm.pause("w1")
+    if seconds:
+        swarm.advance(seconds)
+    swarm.resume("w1")
+    swarm.advance(1)
+
+    reasons = swarm.find_ineffective_actions().values()
+
+    assert ["at the same instant" in reason for reason in reasons] == [True] * count
+
+
 def test_caught_failures_needless_repairs_and_a_final_fault_are_not_reported():
     swarm = RecordedCluster(1, 1)
     with pytest.raises(CommandFailed):

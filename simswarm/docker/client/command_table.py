@@ -16,6 +16,9 @@ GLOBAL_FLAGS = FlagSet(
 )
 """The flags that precede the name of a command."""
 
+_READING_VERBS = ("config", "events", "info", "inspect", "logs", "ls", "ps", "services", "version")
+_READING_UNLESS_ROTATING = ("swarm ca", "swarm join-token", "swarm unlock-key")
+
 
 class Selection(NamedTuple):
     """The command that a command line selects, with its parsed flags and arguments."""
@@ -28,6 +31,13 @@ class Selection(NamedTuple):
     """The value of the global flag `--host`."""
     words: Sequence[str]
     """The words after the global flags."""
+
+    @property
+    def is_read_only(self) -> bool:
+        """True if the command changes nothing in the swarm."""
+        if self.name in _READING_UNLESS_ROTATING:
+            return not self.parsed.is_set("rotate")
+        return self.name.split()[-1] in _READING_VERBS
 
 
 class Help(NamedTuple):

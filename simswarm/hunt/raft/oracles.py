@@ -364,7 +364,7 @@ class Oracles:
         self._newest = max(self._newest, raft.term)
         for other in self._states.values():
             if other.led and other is not state:
-                self.count("two leaders at once")
+                self.count("leaders of different terms")
             if other.transferee == raft.id:
                 self.count("transfer done")
                 other.transferee = 0

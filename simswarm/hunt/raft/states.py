@@ -14,7 +14,7 @@ from __future__ import annotations
 PROBES: tuple[str, ...] = (
     "leader changed",
     "term without a leader",
-    "two leaders at once",
+    "leaders of different terms",
     "entry replaced",
     "write failed",
     "torn tail cut",

@@ -12,7 +12,7 @@ from dataclasses import replace
 from posixpath import basename
 
 from simswarm.docker.client import Command, Done, UsageError, parse
-from simswarm.docker.client.command_table import Help, Selection
+from simswarm.docker.client.command_table import Help
 from simswarm.docker.client.commands import COMMANDS
 from simswarm.docker.client.commands.events import EventsCommand
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
@@ -35,8 +35,6 @@ from simswarm.scenario.model import Event, actions
 from simswarm.serve.node_control import RETURN_TIME
 from simswarm.swarm.node.refusals import InactiveReason
 
-_READING_VERBS = frozenset(("config", "info", "inspect", "ls", "ps", "services"))
-_READING_UNLESS_ROTATING = frozenset(("swarm ca", "swarm join-token", "swarm unlock-key"))
 _NO_UNLOCK_KEY = (
     "docker swarm unlock reads the key from standard input, which is empty; "
     "use: echo SWMKEY-1-… | docker swarm unlock"
@@ -74,7 +72,7 @@ async def run_swarm_command(invocation: Invocation, words: Sequence[str]) -> int
         return await _print_result(invocation, await stream_output(invocation, command, line))
     if isinstance(command, UnlockCommand):
         return await _unlock(invocation, command, line)
-    is_event = not _is_read_only(selection)
+    is_event = not selection.is_read_only
     action = await _load_action(invocation, line, command, is_event=is_event)
     if not isinstance(command, ConfigCommand):
         await require_daemon(invocation)
@@ -136,12 +134,6 @@ def _parse_command(invocation: Invocation, line: str) -> Command:
             _require_files(invocation, error.files)
         message = reword_for_versions(error.message, versions)
         raise CommandError(message, get_usage_status(error)) from None
-
-
-def _is_read_only(selection: Selection) -> bool:
-    if selection.name in _READING_UNLESS_ROTATING:
-        return not selection.parsed.is_set("rotate")
-    return selection.name.split()[-1] in _READING_VERBS
 
 
 def _require_files(invocation: Invocation, names: Sequence[str]) -> None:

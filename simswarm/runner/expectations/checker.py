@@ -349,61 +349,105 @@ class EventuallyChecker(ExpectationChecker):
 
 
 class StateChecker(EventuallyChecker):
-    """Checks that the cluster reaches a state, which it may have been in before the check began.
+    """Checks that the cluster reaches a state, which may be a leftover from before an event.
 
-    When an event fires, it may have changed nothing yet. A pass at that instant is therefore
-    withdrawn if the state ends before the event's command returns. If the state ends later, and
-    doesn't return by the deadline, the pass is doubtful.
+    An event takes effect only when its command has returned, and Swarm has recorded the return of
+    every node that is coming back. A pass is therefore provisional if the state held before the
+    event, or if it counts tasks while a node is returning. If the state then ends, a pass at the
+    very start is withdrawn while the event is still taking effect. Otherwise the pass is doubtful,
+    unless the state returns by the deadline.
     """
 
     _held_before_event = False
     """True while the state may be a leftover from before the event."""
-    _events_at_start = 0
-    _ended_at: Instant | None = None
-    """The time at which the leftover state ended, unless it has returned."""
+    _returning_node = ""
+    """A node that is returning, if there has been one ever since the pass."""
+    _explained_events = 0
+    """The number of events that had fired by the time that the check's own had taken effect."""
+    _doubt = ""
+    """The reason why the pass is doubtful, if its state has ended and hasn't returned."""
 
     def is_in_state(self) -> bool:
         """Return True if the cluster is now in the expected state."""
         raise NotImplementedError
 
-    def observe(self, now: Instant) -> None:
-        """Observe as usual, and follow a state that dates from before the event."""
-        after, start = self.check.after, self.start
-        # With a delay but no deadline, the expectation asks only about the state at that time.
-        if isinstance(after, AfterEvent) and (not after.delay or self.check.within is not None):
-            if start is None or now < start:
-                self._held_before_event = self.is_in_state()
-            elif self.verdict == "pass" and self.at == start:
-                self._review_immediate_pass(after, now)
-        super().observe(now)
-        if now == start or self.verdict is None:
-            self._events_at_start = self.view.action_results.event_count
+    def counts_tasks(self) -> bool:
+        """Return True if the state depends on counts that a returning node can distort."""
+        raise NotImplementedError
 
-    def _review_immediate_pass(self, after: AfterEvent, now: Instant) -> None:
-        """Withdraw a pass at the start of the check, or record whether its state has ended."""
-        results = self.view.action_results
-        is_in_flight = not after.delay and results.is_command_in_flight(after.id, now)
-        if is_in_flight and self.evaluate(now, now) is None:
-            self.verdict = self.at = self.measured = self.margin = self._ended_at = None
+    def observe(self, now: Instant) -> None:
+        """Observe as usual, and follow the state of a provisional pass."""
+        start = self.start
+        if self.verdict == "pass":
+            self._review_pass(now)
+        elif self._follows_event and (start is None or now < start):
+            self._held_before_event = self.is_in_state()
+        is_open = self.verdict is None
+        super().observe(now)
+        if self.verdict == "pass" and (is_open or now == start):
+            self._held_before_event &= self.at == start
+            self._explained_events = self.view.action_results.event_count
+            if self._held_before_event or self.counts_tasks():
+                self._returning_node = self.view.find_returning_node()
+
+    @property
+    def _follows_event(self) -> bool:
+        # With a delay but no deadline, the expectation asks only about the state at that time.
+        after = self.check.after
+        return isinstance(after, AfterEvent) and (not after.delay or self.check.within is not None)
+
+    def _review_pass(self, now: Instant) -> None:
+        """Withdraw a provisional pass, or record whether its state has ended."""
+        view, after, node = self.view, self.check.after, self._returning_node
+        is_immediate = self._follows_event and self.at == self.start
+        is_in_flight = (
+            is_immediate
+            and not after.delay
+            and view.action_results.is_command_in_flight(after.id, now)
+        )
+        is_awaiting_node = bool(node) and self._held_before_event and not self.is_late(now)
+        if (is_in_flight or is_awaiting_node) and self.evaluate(now, now) is None:
+            self.verdict = self.at = self.measured = self.margin = None
+            self._returning_node = self._doubt = ""
             self.reported = False
-        elif not self._held_before_event or self.is_late(now):
             return
-        elif self._ended_at is not None:
-            if self.is_in_state():
-                self._ended_at, self._held_before_event = None, False
-        elif results.event_count > self._events_at_start:
-            self._held_before_event = False  # Another event may be the one that ends the state.
+        if node:
+            self._returning_node = view.find_returning_node()
+        if self._doubt:
+            if not self.is_late(now) and self.is_in_state() and not view.find_returning_node():
+                self._doubt, self._held_before_event = "", False
+        elif node and not self.is_in_state():
+            self._doubt = (
+                f"this was true only until {seconds(now)}, while {node} was returning; the "
+                "managers count a node's old tasks as running until it reports their end"
+            )
+        elif self._held_before_event and not self.is_late(now):
+            self._follow_leftover_state(now, is_taking_effect=is_in_flight or bool(node))
+
+    def _follow_leftover_state(self, now: Instant, *, is_taking_effect: bool) -> None:
+        """Doubt the pass if the state ends before a later event can be the reason."""
+        view = self.view
+        services = view.committed.services.values()
+        if (
+            is_taking_effect
+            or not view.has_working_leader()
+            or view.find_undetected_losses(services)
+        ):
+            self._explained_events = view.action_results.event_count
+        if view.action_results.event_count > self._explained_events:
+            self._held_before_event = False
         elif not self.is_in_state():
-            self._ended_at = now
+            self._doubt = (
+                f"this was true before the check began, but only until {seconds(now)}; "
+                "`converged` measures a recovery, and `during` checks a period"
+            )
 
     def explain_doubtful_pass(self) -> str:
-        """Return a reason if the state existed only until the event took effect."""
-        if self._ended_at is None:
-            return ""
-        return (
-            f"this was true before the check began, but only until {seconds(self._ended_at)}; "
-            "`converged` measures a recovery, and `during` checks a period"
-        )
+        """Return a reason if the state existed only before the event took effect."""
+        node, view = self._returning_node, self.view
+        if node in view.truth.booting or node in view.committed.old_tasks.values():
+            return self._doubt or f"the run ended while {node} was returning; set a later `until`"
+        return self._doubt
 
 
 class AlwaysChecker(ExpectationChecker):

@@ -59,6 +59,15 @@ def build_checkers(
 
 # ── conditions ───────────────────────────────────────────────────────────────────────────────
 
+_RUNNING_COUNTS = (
+    "running",
+    "images",
+    "min_per_node",
+    "max_per_node",
+    "min_per_zone",
+    "max_per_zone",
+)
+
 
 def _explain_frozen_condition(condition: Condition, view: ClusterView) -> str:
     """Return an explanation if a condition's value rests on a count that can't be updated."""
@@ -198,6 +207,13 @@ class BecomesTrueChecker(StateChecker):
     def is_in_state(self) -> bool:
         """Return True if the condition holds."""
         return bool(self.check.condition.evaluate(build_variables(self.view)))
+
+    def counts_tasks(self) -> bool:
+        """Return True if the condition reads the managers' counts of running tasks."""
+        paths = [path.parts for path in self.check.condition.paths]
+        names = {parts[2] for parts in paths if parts[0] == "services" and len(parts) > 2}
+        # A condition that also reads `healthy` compares the two views deliberately.
+        return "healthy" not in names and not names.isdisjoint(_RUNNING_COUNTS)
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the condition holds."""

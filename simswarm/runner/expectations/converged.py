@@ -27,7 +27,7 @@ from simswarm.runner.expectations.checker import (
 )
 from simswarm.runner.expectations.rounding import format_seconds_near_limit
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.shortages import explain_forgotten_tasks
+from simswarm.runner.state.shortages import NOT_RESTARTED, explain_forgotten_tasks
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.durations import LONGEST
@@ -166,6 +166,12 @@ class StabilityTracker:
                     "spec and not being stopped"
                 )
         return remarks
+
+    def describe_abandoned_nodes(self) -> list[str]:
+        """Return a remark for each global service that has converged without some of its nodes."""
+        services = self._get_selected_services() or ()
+        remarks = map(self._view.committed.describe_abandoned_nodes, services)
+        return [f"{remark} ({NOT_RESTARTED})" for remark in remarks if remark]
 
     def list_updating_services(self) -> list[str]:
         """Return the names of the tracked services with an update or a rollback in progress."""
@@ -326,6 +332,8 @@ class ConvergedChecker(EventuallyChecker):
         since, confirmed = self._span.since, self._span.get_confirmation_time(start)
         if since is None or confirmed is None or now < confirmed:
             return None
+        if self.verdict is None:
+            self._remarks = self._span.describe_abandoned_nodes()
         return max(since, start), ""
 
     def is_late(self, now: Instant) -> bool:

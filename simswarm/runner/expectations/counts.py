@@ -206,6 +206,12 @@ class ReachesBoundsChecker(StateChecker):
         value = measure_count(self.check, self.view, self.resolver)
         return value is not None and get_bounds(self.check).holds(value)
 
+    def counts_tasks(self) -> bool:
+        """Return True for a distribution over nodes, and for the managers' count of tasks."""
+        if isinstance(self.check, model.Running):
+            return self.check.seen_by == "managers"
+        return isinstance(self.check, model.Spread | model.Placement)
+
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the measured count is within its bounds."""
         value = measure_count(self.check, self.view, self.resolver)
@@ -351,6 +357,7 @@ class StaysInBoundsChecker(AlwaysChecker):
         self.measured, self.margin = self._worst, float(margin)
         value = str(self._worst)
         if self.verdict == "fail":
+            self.cause = "too low" if limits.margin(self._worst + 1) > margin else "too high"
             if self._first_value != self._worst:
                 value = f"{self._first_value} -> {value}"
             value += f" at {seconds(self._worst_at)}"

@@ -113,6 +113,14 @@ class ServiceFacts:
         return self.service.job is not None
 
     @property
+    def may_end(self) -> bool:
+        """True if the restart policy allows a task to end without a replacement."""
+        policy = self.service.spec.task.restart
+        return policy is not None and (
+            policy.condition != RestartCondition.ANY or policy.max_attempts > 0
+        )
+
+    @property
     def secrets_by_file(self) -> dict[str, str]:
         """The names of the secrets in the current spec, by their files in `/run/secrets`."""
         return {
@@ -236,6 +244,10 @@ class CommittedState:
     removed: dict[str, None] = field(default_factory=dict)
     """Names of nodes that were removed from the swarm and have not joined again."""
     nodes_by_name: dict[str, list[NodeFacts]] = field(default_factory=dict)
+    old_tasks: dict[str, str] = field(default_factory=dict)
+    """Task id → node name, for the tasks that Swarm gave up while their node was down, and that
+    count as running again from the node's return until it reports their end.
+    """
 
     def resolve_dns_name(self, name: str, networks: Sequence[str] | None) -> list[str]:
         """Return the services that a name, an alias or `tasks.NAME` resolves to.
@@ -277,13 +289,18 @@ class CommittedState:
 
     def find_nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
-        if type(service.service.spec.mode) is not Global:
-            return []
-        policy = service.service.spec.task.restart
-        may_end = policy is not None and (
-            policy.condition != RestartCondition.ANY or policy.max_attempts > 0
-        )
-        if may_end or len(service.per_node) == len(self.nodes):
+        return [] if service.may_end else self._find_nodes_without_task(service)
+
+    def describe_abandoned_nodes(self, service: ServiceFacts) -> str:
+        """Name the nodes on which a settled global service's task has ended permanently, if any."""
+        nodes = self._find_nodes_without_task(service)
+        if not (nodes and service.may_end and service.settled):
+            return ""
+        return f"{service.name} has no running task on {', '.join(nodes)}"
+
+    def _find_nodes_without_task(self, service: ServiceFacts) -> list[str]:
+        is_global = type(service.service.spec.mode) is Global
+        if not is_global or len(service.per_node) == len(self.nodes):
             return []
         return [
             facts.node.name
@@ -419,8 +436,14 @@ class CommittedState:
             del self.nodes[node.id]
         for service, task in affected:
             self._update_service_counters(service, task, 1)
+            if deleted or facts.is_down:
+                self.old_tasks.pop(task.id, None)
+            elif task.status.state == TaskState.RUNNING < task.desired_state:
+                self.old_tasks[task.id] = node.name
 
     def _on_task(self, task: Task, old: Task | None, *, deleted: bool) -> None:
+        if deleted or task.status.state > TaskState.RUNNING:
+            self.old_tasks.pop(task.id, None)
         service = self.services.get(task.service_id)
         if service is not None:
             known = service.tasks.pop(task.id, None)

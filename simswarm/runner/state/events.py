@@ -97,7 +97,7 @@ class ActionResults:
     response_times: dict[str, Instant | None] = field(default_factory=dict)
     """Id of an event that has sent a command → the time of the first response, or None so far."""
     event_count: int = 0
-    """The number of times that any event has fired."""
+    """The number of times that an event has fired, except for those that only observe."""
     _effective: dict[str, None] = field(default_factory=dict)
     """Ids of events that had an effect at least once."""
     _succeeded: dict[str, None] = field(default_factory=dict)
@@ -107,9 +107,10 @@ class ActionResults:
         """Return descriptions of the scenario's own stacks that are not deployed yet."""
         return [deployment.words for deployment in self.not_deployed if deployment.is_awaited]
 
-    def record_event(self, event: str | None, idle: str) -> None:
+    def record_event(self, event: str | None, idle: str, *, is_read_only: bool = False) -> None:
         """Record that an event fired. `idle` is the reason why it had no effect, or else ""."""
-        self.event_count += 1
+        if not is_read_only:
+            self.event_count += 1
         if event is None:
             return
         if not idle:

@@ -10,7 +10,10 @@ from collections.abc import Callable
 
 from simswarm.runner.state.event_log import Firing
 from simswarm.scenario.model import Event
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import MICROSECOND, Duration, Instant
+
+INSTANT: Duration = 100 * MICROSECOND
+"""The longest time that counts as one instant. Tests space consecutive actions by microseconds."""
 
 
 class InstantFaults:
@@ -30,7 +33,7 @@ class InstantFaults:
         reason = f"{name} ended the fault at the same instant, so it had no time to act"
         remaining = []
         for firing, is_active in self._faults:
-            if firing.fault_began != now:
+            if firing.fault_began is None or now - firing.fault_began > INSTANT:
                 continue
             if is_active():
                 remaining.append((firing, is_active))

@@ -17,14 +17,20 @@ _ENDED = {
     TaskState.REJECTED: "was rejected",
 }
 """Descriptions of the states in which a task terminated without a shutdown request."""
+NOT_RESTARTED = (
+    "under its restart policy, Swarm neither restarts such a task nor counts it as desired"
+)
 
 
 def format_shortage_notes(view: ClusterView, trace: Iterable[TraceRecord]) -> list[str]:
     """Return a note for each service that is short of tasks at the end of a run."""
-    return [
-        f"{summary} at the end: {reason}"
-        for summary, reason in find_shortages(view, trace).values()
-    ]
+    notes, committed = [], view.committed
+    for name, (summary, reason) in find_shortages(view, trace).items():
+        if abandoned := committed.describe_abandoned_nodes(committed.services_by_name[name]):
+            notes.append(f"{abandoned} at the end: {reason}; {NOT_RESTARTED}")
+        else:
+            notes.append(f"{summary} at the end: {reason}")
+    return notes
 
 
 def find_shortages(view: ClusterView, trace: Iterable[TraceRecord]) -> dict[str, tuple[str, str]]:

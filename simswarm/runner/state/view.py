@@ -276,6 +276,22 @@ class ClusterView:
                 return name
         return None
 
+    def find_returning_node(self) -> str:
+        """Return the name of a node whose return Swarm hasn't fully recorded yet, or "".
+
+        Such a node is booting, can reach the leader but still counts as down, or has yet to report
+        the end of its old tasks.
+        """
+        known = self.committed
+        reconnecting = [
+            facts.node.name
+            for facts in known.not_ready.values()
+            if facts.is_down
+            and known.find_node(facts.node.name) is facts
+            and self._can_reach_leader(facts.node.name)
+        ]
+        return min([*self.truth.booting, *reconnecting, *known.old_tasks.values()], default="")
+
     def explain_uncommitted_state(self, *, awaits_command: bool) -> str:
         """Explain why the committed state lags behind what the leader knows, or return "".
 

@@ -19,7 +19,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from simswarm.docker.client.command import Command, CommandContext, Group
-from simswarm.docker.client.command_table import CommandTable, Help
+from simswarm.docker.client.command_table import CommandTable, Help, Selection
 from simswarm.docker.client.commands import (
     image,
     network,
@@ -36,7 +36,7 @@ from simswarm.docker.client.commands.info import INFO
 from simswarm.docker.client.older_clients import refuse_newer_syntax
 from simswarm.docker.client.script import Conversation, run_all
 from simswarm.docker.compose.client import ClientChoice
-from simswarm.docker.flags import ParsedArguments, UsageError
+from simswarm.docker.flags import UsageError
 
 GROUPS = {
     group.name: add_descriptions(group)
@@ -107,15 +107,21 @@ def parse(line: str, versions: ClientChoice | None = None) -> CommandLine:
         UsageError: The Docker CLI would refuse the line without contacting the daemon.
         Unsupported: The line is valid in Docker, but simswarm does not support it.
     """
-    command_line, flags = _parse_line_cached(line)
-    if versions is not None:
-        refuse_newer_syntax(flags, versions)
+    command_line, selection = _parse_line_cached(line)
+    if versions is not None and selection is not None:
+        refuse_newer_syntax(selection.parsed, versions)
     return command_line
 
 
+def is_read_only(line: str) -> bool:
+    """Return True if a command line that `parse` accepts changes nothing in the swarm."""
+    _, selection = _parse_line_cached(line)
+    return selection is None or selection.is_read_only
+
+
 @lru_cache(maxsize=64)
-def _parse_line_cached(line: str) -> tuple[CommandLine, ParsedArguments]:
-    """Return the parsed command and its flags.
+def _parse_line_cached(line: str) -> tuple[CommandLine, Selection | None]:
+    """Return the parsed command and its selection, which is None for a request for help.
 
     The result is cached, because a scenario's command lines are parsed at every stage of loading
     and again when they run.
@@ -128,5 +134,5 @@ def _parse_line_cached(line: str) -> tuple[CommandLine, ParsedArguments]:
         raise UsageError("expected a docker command, found none", "")
     selection = COMMANDS.select(words[1:] if words[0] == "docker" else words)
     if isinstance(selection, Help):
-        return CommandLine(None, HelpCommand(selection.text)), ParsedArguments({}, {}, ())
-    return CommandLine(selection.host, selection.syntax.make(selection.parsed)), selection.parsed
+        return CommandLine(None, HelpCommand(selection.text)), None
+    return CommandLine(selection.host, selection.syntax.make(selection.parsed)), selection

@@ -81,6 +81,11 @@ async def _create_container(
             "remove some with docker rm --force"
         )
     body = _build_container_config(invocation, parsed)
+    for flag in _IGNORED_FLAGS:
+        if flag.name in parsed.given and parsed.last(flag.name) not in ("no", "false"):
+            await invocation.print_error(
+                f"simswarm: --{flag.name} is not simulated for docker run, and has no effect"
+            )
     if request.host.engine.images.find(image) is None:
         name = normalize_image_reference(image)
         await invocation.print_error(f"Unable to find image '{name}' locally")
@@ -151,6 +156,11 @@ async def _stop_container(client: DaemonClient, id: str) -> None:
 
 
 _IGNORED = "Ignored: it has no effect on a simulated container"
+_IGNORED_FLAGS = (
+    *(Flag(name, help=_IGNORED) for name in ("cap-add", "cap-drop", "cpus", "restart")),
+    *(Flag(name, "switch", help=_IGNORED) for name in ("init", "privileged", "read-only")),
+    Flag("memory", shorthand="m", help=_IGNORED),
+)
 RUN = define_command(
     _run,
     "Start a container that belongs to no service",
@@ -172,9 +182,7 @@ RUN = define_command(
         Flag("user", shorthand="u", help="The user that runs the program"),
         Flag("volume", shorthand="v", help="Mount a volume or directory, as SOURCE:TARGET[:ro]"),
         Flag("workdir", shorthand="w", help="The program's working directory"),
-        *(Flag(name, help=_IGNORED) for name in ("cap-add", "cap-drop", "cpus", "restart")),
-        *(Flag(name, "switch", help=_IGNORED) for name in ("init", "privileged", "read-only")),
-        Flag("memory", shorthand="m", help=_IGNORED),
+        *_IGNORED_FLAGS,
         Flag("publish-all", "switch", "P", supported=False),
         *(
             Flag(name, supported=False)
