@@ -108,7 +108,7 @@ class Invocation:
     read_input: Callable[[], Awaitable[bytes]]
     """Read all of stdin. The result is empty without a pipe, redirection or here-document."""
     write: Callable[[str], Awaitable[None]]
-    """Write text to stdout."""
+    """Write text to stdout. Decode binary data with `surrogateescape` to write it unchanged."""
     write_error: Callable[[str], Awaitable[None]]
     """Write text to stderr."""
     redirect_prompt: Callable[[LineReader], None]

@@ -276,7 +276,7 @@ class Prompt:
         self, call: ShellCall, execution: _Execution, report_target: Callable[[str], None]
     ) -> Invocation:
         def encode_to(sink: Sink) -> Callable[[str], Awaitable[None]]:
-            return lambda text: sink(text.encode(errors="replace"))
+            return lambda text: sink(_encode_output(text))
 
         def redirect_prompt(reader: LineReader) -> None:
             self._reader = reader
@@ -297,6 +297,14 @@ class Prompt:
             report_target=report_target,
             drives_clock_until=execution.drives_clock_until,
         )
+
+
+def _encode_output(text: str) -> bytes:
+    """Encode a program's output, and restore the bytes that `surrogateescape` has decoded."""
+    try:
+        return text.encode(errors="surrogateescape")
+    except UnicodeEncodeError:  # Other lone surrogates don't represent bytes.
+        return text.encode(errors="replace")
 
 
 def _make_encodable(text: str) -> str:

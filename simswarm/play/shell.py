@@ -32,6 +32,8 @@ _UNINTERRUPTIBLE_FILTERS = ("jq", "yq", "bc")
 """The built-in languages whose endless loops only a real-time limit can stop."""
 _END_OF_INPUT_ERRORS = ("unexpected EOF", "unexpected end of", "unterminated")
 _FINAL_OPERATOR = re.compile(r"(&&|\|\|)\s*(?:#[^\n]*)?\Z")
+_NO_DESCRIPTOR_PATHS = "not simulated: /dev/stdin and <(...); use a regular file, or - for stdin"
+"""bashkit resolves these paths only for its built-in commands."""
 
 Sink: TypeAlias = Callable[[bytes], Awaitable[None]]
 
@@ -55,6 +57,8 @@ class MemoryFiles:
         if self.is_directory(path):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
         if not self._exists(path):
+            if path == "/dev/stdin" or path.startswith("/dev/fd/"):
+                raise OSError(errno.ENOTSUP, _NO_DESCRIPTOR_PATHS, path)
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
         try:
             return self._files.read_file(path)

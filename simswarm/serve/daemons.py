@@ -261,8 +261,13 @@ class ApiState:
         return b""
 
     def unmask_payload(self, data: bytes) -> bytes:
-        """Return the payload that a placeholder represents, or `data` itself if it is unknown."""
-        return self.payloads.get(data, data)
+        """Replace every known placeholder in `data` with the payload that it represents."""
+        if data in self.payloads or b"\0" not in data:  # Every placeholder has a NUL byte.
+            return self.payloads.get(data, data)
+        # A template embeds placeholders in other text. One may be the prefix of a longer one.
+        for masked in sorted(self.payloads, key=len, reverse=True):
+            data = data.replace(masked, self.payloads[masked])
+        return data
 
 
 class Engines:

@@ -239,3 +239,23 @@ def test_a_rewind_cannot_undo_the_setup(target: str, seconds: int) -> None:
         assert not session.runner.simulation.view.truth.is_up("node2")
 
     run_lesson(build_lesson({"ran": "x"}, setup=["sleep 10", "sim crash node2"]), act)
+
+
+@pytest.mark.parametrize(
+    ("first", "lines", "is_early"),
+    [
+        ({"cluster": "time >= 5"}, ["echo", "sleep 5"], True),
+        ({"cluster": "time >= 5"}, ["sleep 5"], False),
+        ({"ran": "echo"}, ["echo"], False),
+    ],
+)
+def test_an_unfinished_step_says_that_its_command_ran_too_early(
+    first: dict[str, str], lines: list[str], is_early: bool
+) -> None:
+    async def act(student: Student) -> None:
+        for line in lines:
+            await student.type("node1", line)
+        notice = format_unfinished_step(student.progress) or ""
+        assert ("ran before step 1 was done" in notice) == is_early
+
+    run_lesson(build_lesson(first, {"ran": "echo"}, setup=["echo"]), act)

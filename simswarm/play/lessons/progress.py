@@ -37,6 +37,10 @@ class LessonProgress:
         """The number of the last command that was compared with a step."""
         self._matched: FinishedCommand | None = None
         """The command that has met the current step's `ran`."""
+        self._last_ignored = self._last_read
+        """The number of the last command before the lesson's start or the latest rewind."""
+        self._counted: set[int] = set()
+        """The numbers of the commands that have completed a step."""
 
     @property
     def done(self) -> int:
@@ -53,6 +57,15 @@ class LessonProgress:
         """True if a command has met the current step's `ran`."""
         return self._matched is not None
 
+    def has_early_command(self, required: DoneWhen) -> bool:
+        """Return True if a command that meets `ran` was passed over during an earlier step."""
+        return required.ran is not None and any(
+            _is_required_command(command, required.ran, required)
+            for command in self._playground.history
+            if self._last_ignored < command.number <= self._last_read
+            and command.number not in self._counted
+        )
+
     def evaluate(self, condition: Condition) -> bool:
         """Return True if a condition on the cluster holds now."""
         session = self._playground.session
@@ -68,6 +81,8 @@ class LessonProgress:
             if time is None:
                 return
             self._done_times.append(time)
+            if self._matched is not None:
+                self._counted.add(self._matched.number)
             self._matched = None
 
     def _undo_rewound_steps(self) -> None:
@@ -75,7 +90,7 @@ class LessonProgress:
         while self._done_times and self._done_times[-1] >= resumed:
             self._done_times.pop()
         self._generation = self._playground.generation
-        self._last_read = self._get_last_command_number()
+        self._last_read = self._last_ignored = self._get_last_command_number()
         self._matched = None
 
     def _find_completion_time(self, required: DoneWhen) -> Instant | None:

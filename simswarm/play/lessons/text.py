@@ -49,6 +49,11 @@ def format_unfinished_step(progress: LessonProgress) -> str | None:
         keys = required.model_dump(exclude={"cluster"}, exclude_none=True)
         command = ", ".join(f"{key}: {value}" for key, value in keys.items())
         lines.append(f"Unmet requirement: {command}")
+        if progress.has_early_command(required):
+            lines.append(
+                f"A matching command ran before step {progress.done} was done, so it doesn't "
+                "count. Wait for that step first; in a script, use `sleep`."
+            )
     if required.cluster is not None and not progress.evaluate(required.cluster):
         lines.append(f"Unmet requirement: cluster: {required.cluster.source}")
     return printable("\n".join(lines))

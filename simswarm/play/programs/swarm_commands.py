@@ -33,6 +33,7 @@ from simswarm.play.programs.swarm_reads import run_unrecorded, stream_output
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
 from simswarm.serve.node_control import RETURN_TIME
+from simswarm.swarm.model.secrets_configs import build_placeholder, fingerprint
 from simswarm.swarm.node.refusals import InactiveReason
 
 _NO_UNLOCK_KEY = (
@@ -46,6 +47,14 @@ _UNREADABLE_STATE_HINT = (
 _HIDDEN_VARIABLES_NOTICE = (
     "The values from env_file appear as fingerprints, such as A=6b86b2, so that a saved session "
     "can't leak them. Values under `environment:` stay readable."
+)
+_SAME_FINGERPRINT_NOTICE = (
+    "This secret has the same fingerprint as an earlier one with other content, so the simulation "
+    "treats it as that one. Choose another value."
+)
+_SECRET_TEMPLATE_NOTICE = (
+    "Templates in secrets aren't expanded, because the simulation keeps only a secret's "
+    "fingerprint. Templates in configs are."
 )
 
 
@@ -169,8 +178,13 @@ async def _load_action(
         lines = (_describe_problem(problem) for problem in errors.problems if problem.is_error)
         raise CommandError("\n".join(lines)) from None
     # The simulation gets only placeholders, which `docker exec` and logs must be able to reveal.
-    for secret in files.secrets:
-        playground.engines.state.mask_payload(secret)
+    for secret in filter(None, files.secrets):
+        masked = playground.engines.state.mask_payload(secret)
+        if masked != build_placeholder(fingerprint(secret), len(secret)):
+            invocation.front_end.notify(_SAME_FINGERPRINT_NOTICE)
+    match command:
+        case CreateSecretOrConfigCommand(kind="secret", templating=templating) if templating:
+            invocation.front_end.notify(_SECRET_TEMPLATE_NOTICE)
     if isinstance(command, DeployCommand) and files.has_read_variables:
         invocation.front_end.notify(_HIDDEN_VARIABLES_NOTICE)
     return action

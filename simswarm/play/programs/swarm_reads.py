@@ -121,7 +121,7 @@ class _Dialogue:
                 yield result
                 continue
             lines = (
-                replace(line, text=text.decode(errors="replace"))
+                replace(line, text=text.decode(errors="surrogateescape"))
                 for line in result.lines
                 if line.at >= since
                 for text in unmask(line.text.encode()).splitlines() or [b""]

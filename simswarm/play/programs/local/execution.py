@@ -65,7 +65,7 @@ class ContainerConsole:
                 raise build_unknown_program_error(str(unknown)) from None
             if isinstance(step, Output):
                 write = invocation.write_error if step.is_error else invocation.write
-                await write(step.data.decode(errors="replace"))
+                await write(step.data.decode(errors="surrogateescape"))
                 continue
             wake_up = session.now + step
             while session.now < wake_up and self.client.is_running(self.container):

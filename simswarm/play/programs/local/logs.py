@@ -54,8 +54,9 @@ class LogPrinter:
         if not selection.since <= at <= selection.until:
             return ()
         prefix = f"{format_log_time(at)} " if selection.has_timestamps else ""
-        content = self._request.state.unmask_payload(line.text.encode()).decode(errors="replace")
-        return [f"{prefix}{text}\n" for text in content.splitlines() or [""]]
+        content = self._request.state.unmask_payload(line.text.encode())
+        texts = (text.decode(errors="surrogateescape") for text in content.splitlines() or [b""])
+        return [f"{prefix}{text}\n" for text in texts]
 
 
 async def _print_logs(invocation: Invocation, parsed: ParsedArguments) -> int:
