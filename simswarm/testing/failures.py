@@ -97,8 +97,9 @@ def _find_ineffective_actions(runs: Iterable[_RegisteredRun]) -> dict[str, str]:
 
     found: dict[str, str] = {}
     for run in runs:
-        if isinstance(run.source, RecordedCluster):
-            found |= run.source.find_ineffective_actions()
+        swarm = getattr(run.source, "swarm", run.source)  # A `SwarmMachine` registers itself.
+        if isinstance(swarm, RecordedCluster):
+            found |= swarm.find_ineffective_actions()
     return found
 
 

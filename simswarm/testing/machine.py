@@ -85,6 +85,13 @@ class SwarmMachine(RuleBasedStateMachine):
     swarm: RecordedCluster
     """The simulated swarm, created by `form`."""
 
+    def __init_subclass__(cls) -> None:
+        """Refuse `manager` and `worker`, which would leave the default cluster in place."""
+        super().__init_subclass__()
+        for name in ("manager", "worker"):
+            if isinstance(vars(cls).get(name), int):
+                raise InvalidSpec(f"class {cls.__name__}: did you mean '{name}s' for '{name}'?")
+
     def __init__(self) -> None:
         super().__init__()
         self.services: dict[str, int] = {}
@@ -416,14 +423,17 @@ class SwarmMachine(RuleBasedStateMachine):
 
     def _wait_for_convergence(self) -> bool:
         since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)
-        # Without a service, `converged` would be undecided in the saved scenario.
-        kind = "converged" if self.swarm.get_latest_spec_versions() else "leader_elected"
-        self._expect = [{kind: {"after": since, "within": self.settle}}]
+        self._expect = [{"converged": {"after": since, "within": self.settle}}]
         self._not_converged = ""
         try:
             self.swarm.advance(self.settle, until="converged")
         except NotConverged as error:
             self._not_converged = str(error)
+        # Without a service, `converged` would be undecided in the saved scenario.
+        if not self.swarm.get_latest_spec_versions():
+            awaited = self.nodes if self._not_converged else []
+            ready = [f"nodes.{name}.up && nodes.{name}.status == 'ready'" for name in awaited]
+            self._expect = [{"at_end": " && ".join(["raft.leader != ''", *ready])}]
         return not self._not_converged
 
     def _find_services_with_dropped_tasks(self) -> list[str]:

@@ -32,7 +32,7 @@ from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
-from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.time import MILLISECOND, Duration, format_duration
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.specs import Global
 from simswarm.testing.arguments import convert_stack_argument
@@ -292,6 +292,17 @@ def _build_stack_expectations(
     ]
 
 
+def _find_end_of_events(parts: dict[str, Any], events: list[EventData]) -> Duration:
+    """Return the time at which the last event is over, or `END` if a fault may last until then."""
+    ends = []
+    for event in load_data({"simswarm": 1, **parts, "events": events}).events:
+        is_permanent = event.action.properties.is_fault and event.undo_after is None
+        if event.at is None or is_permanent:
+            return END
+        ends.append(event.at + (event.undo_after or 0))
+    return min(END, max(ends) + MILLISECOND)
+
+
 def _add_events_and_recovery(
     parts: dict[str, Any], events: list[EventData], last: list[EventData], settle: str | None
 ) -> dict[str, Any]:
@@ -300,7 +311,8 @@ def _add_events_and_recovery(
     # A fault can break a command, or take away the target of another fault.
     events = [{**event, "may_fail": True} for event in events]
     if settle is not None and events:
-        end = format_duration(END)
+        # The computed bound allows for the worst case, whenever the faults have ended.
+        end = format_duration(END if settle == "bound" else _find_end_of_events(parts, events))
         events = [*events, {"id": "healed", "at": end, "heal": "all"}]
         events += [{"at": end, **event, "may_fail": True} for event in last]
         expected = {"after": "healed", **expected}

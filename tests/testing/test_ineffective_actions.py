@@ -93,6 +93,33 @@ def test_a_fault_that_misses_in_every_hypothesis_example_fails_the_test(pytester
     result.stdout.fnmatch_lines(["event 1 (partition) had no effect in any example; *"])
 
 
+MACHINE_MISSES = """
+from hypothesis import settings
+from hypothesis.stateful import rule
+from simswarm.testing import SETTINGS, SwarmMachine
+
+class Machine(SwarmMachine):
+    managers, workers = 1, 0
+    deploy = scale = update = rollback = remove = crash = restart = pause = resume = None
+    partition = heal = drain = activate = advance = None
+
+    @rule()
+    def cut(self):
+        self.do(partition=[["m1"]])
+
+TestMachine = Machine.TestCase
+TestMachine.settings = settings(SETTINGS, max_examples=3, stateful_step_count=3, database=None)
+"""
+
+
+@pytest.mark.slow
+def test_a_rule_that_misses_in_every_example_fails_a_machine(pytester):
+    pytester.makepyfile(MACHINE_MISSES)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["event 1 (partition) had no effect in any example; *"])
+
+
 EARLY_VIOLATION = """
 from hypothesis import given, settings, strategies as st
 from simswarm.swarm.raft.raft import Raft
