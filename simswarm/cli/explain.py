@@ -88,6 +88,7 @@ def _explain_recorded_task(records: Iterable[TraceRecord], name: str) -> None:
         "state": path.state,
         "desired": path.desired,
         "node": path.node or None,
+        "lost": path.is_lost,
         "path": _encode_path(path),
     }
     print_result(result, lambda: print_text(summarize_task(path), *format_task_path(path)))
@@ -127,7 +128,12 @@ def _print_explanation(explanation: Explanation) -> None:
         f"{explanation.name} at {explanation.at / 1e9:.1f} s: {explanation.state}{where} since "
         f"{explanation.since / 1e9:.1f} s ({explanation.error or explanation.message})"
     )
-    if explanation.is_container_gone:
+    if explanation.path.is_lost:
+        gone = "; the container is gone" if explanation.is_container_gone else ""
+        print_text(
+            f"  that was before --force-new-cluster; the new cluster doesn't know the task{gone}"
+        )
+    elif explanation.is_container_gone:
         print_text("  that is the managers' view; the container is gone")
     for other in explanation.others:
         print_text(
@@ -137,7 +143,7 @@ def _print_explanation(explanation: Explanation) -> None:
     print_text("", *format_task_path(explanation.path), "")
     decision = explanation.decision
     if decision is None:
-        if not explanation.node:
+        if not (explanation.node or explanation.path.is_lost):
             print_text("  not scheduled yet: there is no leader, or the task is still new")
         return
     print_text(f"  {_describe_decision(explanation, decision)}")
@@ -219,6 +225,7 @@ def _encode_explanation(explanation: Explanation) -> dict[str, Any]:
         "since": explanation.since / 1e9,
         "message": explanation.message,
         "error": explanation.error,
+        "lost": explanation.path.is_lost,
         "path": _encode_path(explanation.path),
         "decided": None,
     }

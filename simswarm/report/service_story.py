@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
@@ -38,7 +38,7 @@ MAX_REPORT_DELAY: Duration = SECOND
 MAX_REPEATS = 5
 """The maximum number of similar story lines per service. Further lines are suppressed."""
 UNDO_LOG_SIZE = 10_000
-"""The number of recent task changes kept for rollback after a forced new cluster."""
+"""The number of recent task or service changes kept for rollback after a forced new cluster."""
 SHORT_ID_LENGTH = 12
 """The number of characters of a task's id that `docker service ps` shows."""
 ENDED = ("complete", "failed", "rejected")
@@ -124,6 +124,26 @@ class _ServiceState:
             self.running += sign * (state == desired == "running")
 
 
+class _TaskUndo(NamedTuple):
+    """What the narrator knew about a task before the change at Raft index `log_index`."""
+
+    log_index: int
+    service: _ServiceState
+    task: str
+    states: tuple[str, str] | None
+    record: TraceRecord | None
+
+
+class _ServiceUndo(NamedTuple):
+    """What the narrator knew about a service before the change at Raft index `log_index`."""
+
+    log_index: int
+    service: _ServiceState
+    replicas: int | None
+    image: str
+    updating: bool
+
+
 class ServiceNarrator:
     """Converts changes of services and their tasks to story sentences."""
 
@@ -145,10 +165,11 @@ class ServiceNarrator:
         self._now: Instant = 0
         self._changed: dict[str, Instant] = {}
         """Services to check when all records of this change have been read."""
-        self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(
-            maxlen=UNDO_LOG_SIZE
-        )
-        """The undo log: Raft index, service, task, and the task's previous state."""
+        self._undo: deque[_TaskUndo | _ServiceUndo] = deque(maxlen=UNDO_LOG_SIZE)
+        self._lost_tasks: set[str] = set()
+        """The tasks whose creation a forced new cluster has discarded."""
+        self._vacated_slots: set[str] = set()
+        """The names of the lost tasks that have been stopped, until their successors start."""
         self._healthy: dict[str, None] = {}
         """Tasks whose containers have passed their health checks."""
         self._unhealthy: dict[str, str] = {}
@@ -181,18 +202,60 @@ class ServiceNarrator:
         self._changed.clear()
 
     def roll_back(self, last_index: int) -> None:
-        """Undo the task changes after Raft index `last_index`, which a forced new cluster lost."""
-        while self._undo and self._undo[-1][0] > last_index:
-            _, name, task, before = self._undo.pop()
+        """Undo the changes after Raft index `last_index`, which a forced new cluster lost."""
+        names: dict[str, None] = {}
+        for name in list(self._open):
+            self._report_counts(self._services[name])
+        while self._undo and self._undo[-1].log_index > last_index:
+            undo = self._undo.pop()
+            service = undo.service
+            names[service.name] = None
+            match undo:
+                case _TaskUndo():
+                    self._undo_task_change(undo)
+                case _ServiceUndo():
+                    if self._services.get(service.name) is not service:
+                        self._services[service.name] = service
+                        self._add_line(self._now, f"{service.name} is back: its removal is lost")
+                    service.replicas, service.image = undo.replicas, undo.image
+                    service.updating = undo.updating
+        for name in names:
             service = self._get_service_state(name)
-            if before is None:
-                service.forget(task)
-            else:
-                service.set_task(task, *before)
+            service.stopped = service.tasks.keys() & self._stopped.keys()
             self._observe_count(service, self._now)
+            self._report_counts(service, " in Swarm's records only, as changes are lost")
             service.settled = service.running == service.wanted
             service.exits.clear()
             self._changed.pop(name, None)
+
+    def _undo_task_change(self, undo: _TaskUndo) -> None:
+        service, id = undo.service, undo.task
+        service.waits.pop(id, None)
+        if undo.states is None:
+            service.forget(id)
+        else:
+            service.set_task(id, *undo.states)
+        if latest := self._task_records.get(id):
+            self._tasks_by_node.get(str(latest.get("assigned")), {}).pop(id, None)
+        if undo.record is None:
+            self._lost_tasks.add(id)
+        else:
+            self._track_task_record(undo.record)
+
+    def describe_lost_task_cleanup(self, record: TraceRecord) -> str:
+        """Describe the stop of a lost task or the start of its successor; otherwise return ""."""
+        id, action = str(record.get("task")), record.get("action")
+        if not self._lost_tasks or id not in self._task_records:
+            return ""
+        name = format_task_name(self._task_records[id])
+        task = f"{name} ({strip_image_digest(str(record.get('image')))})"
+        if action == "stop" and id in self._lost_tasks:
+            self._vacated_slots.add(name)
+            return f"{record.node} stops {task}, which the forced cluster doesn't know"
+        if action == "start" and name in self._vacated_slots:
+            self._vacated_slots.remove(name)
+            return f"{record.node} starts {task}"
+        return ""
 
     def report_due_changes(self, now: Instant) -> None:
         """Add the overdue story lines: lasting task counts, recoveries and long-blocked tasks."""
@@ -225,12 +288,12 @@ class ServiceNarrator:
         service.count.observe(t, service.running, len(service.stopped))
         self._open[service.name] = None
 
-    def _report_counts(self, service: _ServiceState) -> None:
+    def _report_counts(self, service: _ServiceState, remark: str = "") -> None:
         """Report the changes that have led to the current number of running tasks."""
         for change in service.count.take_changes():
             service.is_count_known = True
             counts = f"{change.before} -> {_format_task_count(change.after)}"
-            text = f"{service.name} {counts}{_explain_loss(service, change)}"
+            text = f"{service.name} {counts}{remark or _explain_loss(service, change)}"
             if change.stopped:
                 text += f" (Swarm's count includes {plural(change.stopped, 'stopped container')})"
             self._add_line(change.t, text)
@@ -279,6 +342,17 @@ class ServiceNarrator:
         self._observe_count(service, record.t)
         if service.is_job and service.job_runs.on_task(record):
             self._report_job_rerun(service, record.t, "is updated without changes")
+        self._track_task_record(record)
+        has_ended = state != record.get("from") and state in ENDED
+        if has_ended and (state != "complete" or not service.is_job):
+            # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
+            was_replaced = previous_desired in ("shutdown", "remove")
+            self._report_task_exit(service, record, was_replaced=was_replaced)
+        self._changed[service.name] = record.t
+
+    def _track_task_record(self, record: TraceRecord) -> None:
+        """Keep a task's latest record, and update the tasks that should run on its node."""
+        id, state, desired = str(record.get("task")), record.get("to"), record.get("desired")
         self._task_records[id] = record
         node = str(record.get("assigned"))
         node_tasks = self._old_tasks_by_node.get(node, {})
@@ -288,12 +362,6 @@ class ServiceNarrator:
             node_tasks[id] = None
         else:
             node_tasks.pop(id, None)
-        has_ended = state != record.get("from") and state in ENDED
-        if has_ended and (state != "complete" or not service.is_job):
-            # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
-            was_replaced = previous_desired in ("shutdown", "remove")
-            self._report_task_exit(service, record, was_replaced=was_replaced)
-        self._changed[service.name] = record.t
 
     def track_containers(self, record: TraceRecord) -> None:
         """Track which containers really run. Records of other subjects only advance the time."""
@@ -386,6 +454,7 @@ class ServiceNarrator:
     def on_spec(self, record: TraceRecord) -> None:
         """Report that a service was created, changed or removed."""
         service = self._get_service_state(str(record.get("service", "")))
+        self._save_service_state_for_undo(service, record)
         action = record.get("action")
         replicas = record.get("replicas")
         if action == "remove" or (service.running == service.wanted and not service.updating):
@@ -418,6 +487,7 @@ class ServiceNarrator:
     def on_update(self, record: TraceRecord) -> None:
         """Report that an update started, paused, ended or is rolled back."""
         service = self._get_service_state(str(record.get("service", "")))
+        self._save_service_state_for_undo(service, record)
         state = str(record.get("to") or "")
         message = str(record.get("message") or "")
         why = message
@@ -469,8 +539,14 @@ class ServiceNarrator:
     def _save_task_state_for_undo(
         self, service: _ServiceState, record: TraceRecord, task: str
     ) -> None:
-        before = service.tasks.get(task)
-        self._undo.append((int(record.get("index") or 0), service.name, task, before))
+        index, states = int(record.get("index") or 0), service.tasks.get(task)
+        self._undo.append(_TaskUndo(index, service, task, states, self._task_records.get(task)))
+
+    def _save_service_state_for_undo(self, service: _ServiceState, record: TraceRecord) -> None:
+        index = int(record.get("index") or 0)
+        self._undo.append(
+            _ServiceUndo(index, service, service.replicas, service.image, service.updating)
+        )
 
     def _get_service_state(self, name: str) -> _ServiceState:
         return self._services.setdefault(name, _ServiceState(name))

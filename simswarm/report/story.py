@@ -107,6 +107,8 @@ class Story:
         """The current leaders: at most one in each Raft group."""
         self._raft_groups: dict[str, Instant | None] = {}
         """Manager → the time of the `--force-new-cluster` that created its group, if any."""
+        self._abandoned: set[str] = set()
+        """The managers that `--force-new-cluster` left behind, while they stay in the old group."""
         self._no_leader_line: Line | None = None
         self._leader_without_quorum: str | None = None
         """The last leader, if it stepped down because it had lost its quorum some time before."""
@@ -245,7 +247,13 @@ class Story:
         self._add_line_with_repeat_limit(record.t, key, describe_oom_kill(record))
 
     def _on_container_action(self, record: TraceRecord) -> None:
-        """Report a SIGKILL that completes a stop. A forced removal has no `stop` record."""
+        """Report a SIGKILL that completes a stop. A forced removal has no `stop` record.
+
+        Also report how nodes replace the tasks that a forced new cluster has lost.
+        """
+        if cleanup := self._services.describe_lost_task_cleanup(record):
+            key = f"lost {record.get('service')} {record.get('action')}"
+            self._add_line_with_repeat_limit(record.t, key, cleanup, "")
         task, action = str(record.get("task")), record.get("action")
         if action == "kill":
             self._kill_times[task] = record.t
@@ -287,8 +295,8 @@ class Story:
 
     def _on_network_heal(self, record: TraceRecord) -> None:
         """Report what has healed, which may be only a part of the network."""
-        if self._raft_alone and not self._network_faults:
-            return  # The recovery phase always heals the network, even an intact one.
+        if not self._network_faults and (self._raft_alone or record.get("targets")):
+            return  # `heal: all` and the recovery phase of a hunt also heal an intact network.
         text, targets = SENTENCES[record.kind](record), record.get("targets")
         if groups := record.get("groups"):
             text += " between " + " and ".join(group.replace(",", " ") for group in groups)
@@ -483,7 +491,8 @@ class Story:
                 self._no_leader_line = None
             self._leader_without_quorum = None
             again = " again" if node in self._leaders else ""
-            self._add_line(record.t, f"{node} is leader{again}, term {record.get('term')}")
+            group = " of the abandoned managers" if node in self._abandoned else ""
+            self._add_line(record.t, f"{node} is leader{group}{again}, term {record.get('term')}")
             self._record_election(node)
         elif node in self._leaders:
             if node not in self._down:
@@ -506,6 +515,7 @@ class Story:
             self._add_line(record.t, f"{node}'s manager stops")
         else:
             self._managers.pop(node, None)
+            self._abandoned.discard(node)
             self._add_line(record.t, f"{node} stops being a manager")
         if node in self._leaders:
             self._record_leader_loss(node, record.t)
@@ -532,6 +542,7 @@ class Story:
         self._down[node] = None
         if record.get("lose") == "disk":
             self._wiped.add(node)
+            self._abandoned.discard(node)
         if record.get("reason"):
             self._add_line_with_repeat_limit(record.t, f"stop {node}", describe_crash(record))
         else:
@@ -564,7 +575,9 @@ class Story:
     def _on_node_role(self, record: TraceRecord) -> None:
         subject, role = str(record.get("subject")), record.get("to")
         if record.get("from") is not None:
-            self._add_line(record.t, f"{self._format_node(record)} is a {role} now")
+            # A promoted node may never join the Raft group, so that step has its own line.
+            change = "is promoted to manager" if role == "manager" else f"is a {role} now"
+            self._add_line(record.t, f"{self._format_node(record)} {change}")
         elif subject in self._joined:
             text = f"{subject} joins the swarm again as a {role}, with a new node ID"
             if self._node_objects.count(subject) > 1:
@@ -640,6 +653,7 @@ class Story:
     def _on_forced_new_cluster(self, record: TraceRecord) -> None:
         """Report that a manager forced a new cluster, and how many committed changes are lost."""
         self._raft_groups[record.node] = record.t
+        self._abandoned = self._managers.keys() - {record.node}
         own_ids = [id for id, name in self._members.items() if name == record.node]
         self._members = dict.fromkeys(own_ids[-1:], record.node)
         last_index = int(record.get("index") or 0)

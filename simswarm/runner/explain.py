@@ -8,6 +8,7 @@ pending task the decision is repeated at the given time.
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,6 +16,8 @@ from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
@@ -64,7 +67,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     trace = runner.world.trace
     paths = TaskPaths(record for record in trace if record.t <= at)
     path = paths.find(name)
-    records = [record for record in trace if record.t <= at and record.get("task", None) == path.id]
+    records = _list_task_records((record for record in trace if record.t <= at), path)
     changes = [record for record in records if record.kind == "task.state"]
     last = changes[-1]
     placed = next((change for change in changes if change.get("to") == "assigned"), None)
@@ -106,6 +109,25 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
             if other.name == path.name and other is not path and not other.has_ended
         ),
     )
+
+
+def _list_task_records(trace: Iterable[TraceRecord], path: TaskPath) -> list[TraceRecord]:
+    """Return a task's records, without the changes that a forced new cluster has discarded.
+
+    A lost task keeps all its records, because nothing else is known about it.
+    """
+    records: list[TraceRecord] = []
+    for record in trace:
+        if record.get("task", None) == path.id:
+            records.append(record)
+        elif record.kind == FORCED_NEW_CLUSTER and not path.is_lost:
+            records = [
+                earlier
+                for earlier in records
+                if earlier.kind not in COMMITTED_KINDS
+                or earlier.get("index") <= record.get("index")
+            ]
+    return records
 
 
 def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:

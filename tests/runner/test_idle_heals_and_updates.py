@@ -65,3 +65,11 @@ def test_an_update_passes_if_it_changes_something_once_or_need_not(event):
 def test_a_docker_command_that_updates_nothing_gets_a_note(image, is_noted):
     finished = run(f"{{id: it, at: 1s, docker: service update --image {image} web}}")
     assert has_note(finished, "add '--force'") == is_noted
+
+
+def test_the_story_does_not_say_that_an_intact_network_heals():
+    run = simswarm.run("simswarm: 1\nevents: [{at: 1s, heal: all}]\nuntil: 2s\n")
+
+    assert [line.text for line in run.story_lines() if "heal" in line.text] == [
+        "no matching partition or link fault is active: heal does nothing"
+    ]

@@ -76,6 +76,17 @@ def test_a_run_names_the_group_that_it_follows_if_both_have_a_leader():
     assert "follow the group that m2 forced" in list_notes(run)[0]
 
 
+def test_an_election_of_the_abandoned_managers_counts_only_without_a_forced_leader():
+    stable = "{raft: {leader_changes: 0, during: 60s..end}}"
+    run = run_split("  - {at: 60s, partition: [[m1, m3], [m2, w1]]}\n", stable)
+    assert list_verdicts(run) == ["pass"]
+    assert "not counting 1 among the abandoned managers" in run.expectations[0].message
+    assert any(
+        "leader of the abandoned managers" in line.text for line in Story().tell(run.records)
+    )
+    assert list_verdicts(run_split(M2_DIES, stable)) == ["fail"]
+
+
 def test_a_replay_says_that_the_managers_view_is_out_of_date(capsys):
     _print_swarm_state_at(run_split(M2_DIES).scenario, 140 * SECOND)
     assert "out of date" in capsys.readouterr().out

@@ -130,7 +130,7 @@ def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
         ),
         (
             ("m1", "node.role", {"subject": "w1", "from": "worker", "to": "manager"}),
-            "w1 is a manager now",
+            "w1 is promoted to manager",
         ),
         (
             ("m3", "raft.alone", {"index": 9, "term": 2, "dropped": 0}),

@@ -115,6 +115,9 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         at = self._history.now
         for task, old, is_deleted in self._history.task_changes:
             if not task.node_id:
+                # `--force-new-cluster` can undo an assignment.
+                if old is not None and _is_counted_by_scheduler(old):
+                    self._decrement_task_count(old)
                 continue
             was_active = _is_counted_by_scheduler(task if is_deleted else old)
             is_active = not is_deleted and _is_counted_by_scheduler(task)

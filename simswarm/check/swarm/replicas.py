@@ -396,15 +396,17 @@ class EndedTasksAreReaped(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule checks for tasks that should stop or be deleted, and for removed services."""
         deadlines = self._history.deadlines
-        for task, _, is_deleted in self._history.task_changes:
-            if is_desired(task):
+        for task, old, is_deleted in self._history.task_changes:
+            if is_desired(task) and (old is None or is_desired(old)):
                 continue
-            if is_deleted:
+            # `--force-new-cluster` can undo a task's shutdown or end, and a service's removal.
+            if is_deleted or is_desired(task):
                 deadlines.cancel(self, task.id)
                 deadlines.cancel(self, STOP_KEY_PREFIX + task.id)
             elif _is_deletable(task):
                 deadlines.schedule(self, task.id, TIME_LIMIT)
             elif occupies_node(task):
+                deadlines.cancel(self, task.id)
                 self._schedule_stop_check(task)
             else:
                 deadlines.cancel(self, STOP_KEY_PREFIX + task.id)
@@ -413,6 +415,8 @@ class EndedTasksAreReaped(HistoryInvariant):
             if type(item) is Service and isinstance(change, Deleted) and item.job is None:
                 # Docker 20.10 keeps the tasks of removed jobs
                 deadlines.schedule(self, item.id, TIME_LIMIT)
+            elif type(item) is Service:
+                deadlines.cancel(self, item.id)
 
     def _schedule_stop_check(self, task: Task) -> None:
         grace = task.spec.container.stop_grace or 0

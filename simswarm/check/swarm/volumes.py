@@ -58,6 +58,9 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         for task, old, is_deleted in self._history.task_changes:
             if task.volumes:
                 self._track_task(task, old, is_deleted)
+            elif old is not None and old.volumes:
+                # `--force-new-cluster` has undone the task's assignment.
+                self._track_task(old, None, is_deleted=True)
 
     def _track_task(self, task: Task, old: Task | None, is_deleted: bool) -> None:
         is_using = occupies_node(task) and not is_deleted

@@ -9,7 +9,7 @@ from itertools import pairwise
 from simswarm.report.node_objects import NodeObjects
 from simswarm.report.task_path.path import Step, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
@@ -19,6 +19,13 @@ _SERVICE_WRITE = re.compile(
     r"\bservice (create|update|scale|rollback)\b|\bstack (deploy|up)\b|\bPOST \S*/services/"
 )
 _MAX_REQUEST_LENGTH = 120
+_COMMITTED_KINDS = (
+    "service.spec",
+    "service.update",
+    "node.state",
+    "node.removed",
+    "node.availability",
+)
 
 
 @dataclass
@@ -70,6 +77,8 @@ class SwarmContext:
         self.specs: dict[str, SpecChange] = {}
         """The current spec of each service."""
         self._changes: list[SpecChange] = []
+        self._committed: list[TraceRecord] = []
+        """The changes of services and nodes, kept because a forced new cluster may lose some."""
         self._updates: dict[str, str | None] = {}
         self._node_objects = NodeObjects()
         self._joined_at: dict[str, Instant] = {}
@@ -89,6 +98,32 @@ class SwarmContext:
             if record.kind in ("node.state", "node.removed"):
                 self._old_node_states[record.get("subject")] = record.get("to", "removed")
             return
+        if record.kind in _COMMITTED_KINDS:
+            self._committed.append(record)
+            self._on_committed_change(record)
+        elif record.kind == FORCED_NEW_CLUSTER:
+            self._discard_changes_after(record.get("index"))
+        elif record.kind == "call" and _SERVICE_WRITE.search(record.get("method")):
+            self._on_call(record)
+        else:
+            self._on_process_record(node, record)
+
+    def _discard_changes_after(self, index: int) -> None:
+        """Rebuild the services and nodes from the changes up to Raft index `index`."""
+        while self._committed and (self._committed[-1].get("index") or 0) > index:
+            self._committed.pop()
+        changes, self._changes = self._changes, []
+        self.specs, self._updates, self._drained = {}, {}, set()
+        self._joined_at, self._node_states = {}, {}
+        for record in self._committed:
+            self._on_committed_change(record)
+        # The original objects also know their requests.
+        self._changes = changes[: len(self._changes)]
+        for change in self._changes:
+            if (service := change.record.get("service")) in self.specs:
+                self.specs[service] = change
+
+    def _on_committed_change(self, record: TraceRecord) -> None:
         match record.kind:
             case "service.spec" if record.get("action") == "remove":
                 self.specs.pop(record.get("service"), None)
@@ -98,8 +133,6 @@ class SwarmContext:
                 self._changes.append(change)
             case "service.update":
                 self._on_update_state(record)
-            case "call" if _SERVICE_WRITE.search(record.get("method")):
-                self._on_call(record)
             case "node.state":
                 subject = record.get("subject")
                 if record.get("from") is None:
@@ -112,8 +145,6 @@ class SwarmContext:
                 self._drained.add(record.get("subject"))
             case "node.availability":
                 self._drained.discard(record.get("subject"))
-            case _:
-                self._on_process_record(node, record)
 
     def _on_process_record(self, node: str, record: TraceRecord) -> None:
         match record.kind:

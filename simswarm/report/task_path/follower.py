@@ -3,13 +3,14 @@
 Invariants:
     I1. Every step that is `done` or `failed` comes from a record, and has that record's time.
     I2. A record's cost doesn't grow with the length of the trace, so a running swarm can be
-        followed.
+        followed. The exception is a forced new cluster.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from simswarm.report.memory_story import describe_oom_kill
 from simswarm.report.service_story import describe_overload
@@ -19,7 +20,7 @@ from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -37,6 +38,18 @@ _UNBOUND = (
 
 _SlotKey = tuple[str, int | str]
 """A service and a slot, or a global service and a node."""
+
+
+class _Undo(NamedTuple):
+    """A task's committed state before the change at Raft index `log_index`."""
+
+    log_index: int
+    path: TaskPath
+    is_creation: bool
+    state: str
+    desired: str
+    node: str
+    reached: int
 
 
 class TaskPaths:
@@ -62,6 +75,7 @@ class TaskPaths:
         """The tasks that had no node when their service's spec changed."""
         self._containers: dict[str, dict[str, TaskPath]] = defaultdict(dict)
         """The tasks with a running container, by node."""
+        self._undo: list[_Undo] = []
         for record in records:
             self.on_record(record)
 
@@ -76,6 +90,7 @@ class TaskPaths:
             ScenarioError: No task matches.
         """
         paths = list(reversed(self.paths.values()))
+        paths.sort(key=lambda path: path.is_lost)
         prefix = reference.rpartition(".")[2] if reference.count(".") > 1 else reference
         matches = (
             [path for path in paths if path.name == reference]
@@ -98,8 +113,16 @@ class TaskPaths:
         """Extend the paths with the next record of the trace."""
         self._context.on_record(record)
         kind = record.kind
-        if kind == "task.state" and record.get("task") not in self.paths:
+        is_creation = kind == "task.state" and record.get("task") not in self.paths
+        if is_creation:
             self._create_path(record)
+        if kind in ("task.state", "task.removed") and record.get("task") in self.paths:
+            path, index = self.paths[record.get("task")], record.get("index", None) or 0
+            self._undo.append(
+                _Undo(index, path, is_creation, path.state, path.desired, path.node, path.reached)
+            )
+        if kind == FORCED_NEW_CLUSTER:
+            self._discard_changes_after(record)
         if kind == "allocator.addresses":
             self._addresses[record.get("task")] = record.get("addresses")
         if kind == "process.crash" and record.get("containers") is None:
@@ -119,6 +142,31 @@ class TaskPaths:
         for task_id in record.get("tasks") if is_batch else (record.get("task", None),):
             if task_id in self.paths:
                 self._on_task_record(self.paths[task_id], record)
+
+    def _discard_changes_after(self, forced: TraceRecord) -> None:
+        """Return each task to the state that the manager of a forced new cluster knows."""
+        oldest: dict[str, _Undo] = {}
+        while self._undo and self._undo[-1].log_index > forced.get("index"):
+            undo = self._undo.pop()
+            oldest[undo.path.id] = undo
+        for undo in oldest.values():
+            path = undo.path
+            if undo.is_creation:
+                path.is_lost = True
+                text = "forced a new cluster, which doesn't know this task"
+            else:
+                path.state, path.desired, path.node = undo.state, undo.desired, undo.node
+                path.reached, path.is_deleted = undo.reached, False
+                text = (
+                    "forced a new cluster, which has lost the task's latest changes: "
+                    f"its state is {path.state}, and its desired state is {path.desired}"
+                )
+            _add_remark(path, forced, "API", text)
+            self._update_progress(path, forced.t)
+        self._last_stopped.clear()
+        self._newest = {
+            _get_slot_key(path): path for path in self.paths.values() if not path.is_lost
+        }
 
     def _on_task_record(self, path: TaskPath, record: TraceRecord) -> None:
         match record.kind:

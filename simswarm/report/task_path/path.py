@@ -72,6 +72,8 @@ class TaskPath:
     state: str = "new"
     desired: str = ""
     is_deleted: bool = False
+    is_lost: bool = False
+    """True if `--force-new-cluster` has discarded the task's creation."""
     oom_kill: str | None = None
     """The description of the OOM kill that ended its container, if there was one."""
     steps: list[Step] = field(default_factory=list)
@@ -87,8 +89,8 @@ class TaskPath:
 
     @property
     def has_ended(self) -> bool:
-        """True if the task is in a terminal state, or was deleted."""
-        return self.is_deleted or self.state in _ENDED
+        """True if the task is in a terminal state, or was deleted or lost."""
+        return self.is_deleted or self.is_lost or self.state in _ENDED
 
     @property
     def is_wanted(self) -> bool:

@@ -23,6 +23,8 @@ def summarize_task(path: TaskPath) -> str:
     """Return a task's name, id and last committed state."""
     where = f" on {path.node}" if path.node else ""
     state = "deleted" if path.is_deleted else f"{path.state}{where}"
+    if path.is_lost:
+        state = "unknown to the forced cluster"
     return f"{path.name} (task {path.id}): {state}"
 
 

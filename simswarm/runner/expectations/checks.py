@@ -450,8 +450,12 @@ class RaftStabilityChecker(AlwaysChecker):
             counts.append((lost, self.check.committed_lost, description))
         if self.check.leader_changes is not None:
             wins = self.view.truth.leader_changes
-            changes = sum(win.at > 0 and self.is_open(win.at) for win in wins)
+            times = [win.at for win in wins if win.at > 0 and self.is_open(win.at)]
+            ignored = sum(at in self.view.split_brain.rival_elections for at in times)
+            changes = len(times) - ignored
             description = plural(changes, "leader change")
+            if ignored:
+                description += f", not counting {ignored} among the abandoned managers"
             counts.append((changes, self.check.leader_changes, description))
         return counts
 

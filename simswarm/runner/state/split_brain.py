@@ -38,6 +38,8 @@ class RivalPeriod(Value, frozen=True):
 class SplitBrain:
     """The periods in which an abandoned Raft group had a leader."""
 
+    rival_elections: list[Instant] = field(default_factory=list)
+    """The times at which the abandoned group elected a leader while the forced group had one."""
     _forced_by: str = ""
     _rival_periods: list[RivalPeriod] = field(default_factory=list)
     _stale_periods: list[RivalPeriod] = field(default_factory=list)
@@ -63,6 +65,8 @@ class SplitBrain:
             _end(self._rival_periods, record.t)
         if any(map(is_followed, leaders)):
             _end(self._stale_periods, record.t)
+            if record.kind == "raft.role" and record.node in rivals:
+                self.rival_elections.append(record.t)
         elif rivals:
             self._begin(self._stale_periods, rivals[0], record.t)
 
