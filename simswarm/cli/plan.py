@@ -98,7 +98,8 @@ def plan(
     base.yml,production.yml. External networks, secrets and configs are assumed to exist.
 
     Example:
-        simswarm plan deployed.yml stack.yml --prune
+        git worktree add --detach ../base origin/main
+        simswarm plan ../base/stack.yml stack.yml --prune
     """
     from simswarm.analysis.plan.stack_plan import plan_change
     from simswarm.scenario.loading.load import load_for_plan

@@ -3,6 +3,37 @@
 from __future__ import annotations
 
 from simswarm.scenario.service_data import DataDirectory, ServiceData, is_fixed_hostname
+from simswarm.swarm.model.specs import Mount
+
+KEEPS_OLD_VOLUME = (
+    "a node that already has the volume keeps its old options, so the data splits between nodes"
+)
+"""The effect of a new definition for a volume that keeps its name."""
+
+
+def get_volume_definition(mount: Mount) -> dict[str, str]:
+    """Return the driver and the driver options with which a node creates a mount's volume."""
+    options = dict(mount.options)
+    driver = (mount.driver or options.get("driver") or "local").removesuffix(":latest")
+    return {"driver": driver} | {
+        key: value for key, value in options.items() if key.startswith("driver_opts.")
+    }
+
+
+def is_volume_redefined(old: DataDirectory, after: ServiceData) -> bool:
+    """Return True if the volume of an old directory keeps its name, but gets other options.
+
+    Docker uses the driver and its options only to create a volume that a node doesn't have yet.
+    """
+    mount = old.location.mount
+    if mount is None or mount.kind != "volume" or not mount.source:
+        return False
+    return any(
+        new is not None
+        and (new.kind, new.source) == (mount.kind, mount.source)
+        and get_volume_definition(new) != get_volume_definition(mount)
+        for new in (directory.location.mount for directory in after.directories)
+    )
 
 
 def find_abandoned_directories(before: ServiceData, after: ServiceData) -> list[DataDirectory]:

@@ -20,6 +20,7 @@ from simswarm.runner.results.default_network import (
     find_unattached_services,
 )
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import format_duration
@@ -33,6 +34,8 @@ _EXCLUDES_MACHINE = re.compile(
     r"\s*(node\.labels\.)?(?P<original>node\.(?P<key>id|ip|hostname)\s*!=.*)", re.IGNORECASE
 )
 """Matches a constraint that excludes a machine, even if it was rewritten to use a label."""
+_PROXY_CONFIGURATION = re.compile(r"/etc/(nginx|haproxy|caddy|traefik)|/conf(/|$)|\.(conf|cfg)$")
+"""Matches the target of a mount that may configure a proxy's backends."""
 
 
 def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterator[str]:
@@ -77,10 +80,35 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
             f"a rollback doesn't damage the data of {', '.join(rolled_back)}, although the old "
             "version then runs on what the new one wrote; if it may, use failure_action: pause"
         )
+    if proxies := _list_proxies_without_backends(setup):
+        yield (
+            f"no calls from {', '.join(proxies)} to other services, since the audit doesn't read "
+            "a proxy's configuration; name the backends with "
+            f"x-simswarm: {{applications: {{{proxies[0]}: {{calls: [SERVICE]}}}}}}"
+        )
     yield from _list_lifetime_assumptions(setup)
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
+
+
+def _list_proxies_without_backends(setup: Setup) -> list[str]:
+    """Return the proxies with a configuration file whose calls are neither given nor inferred."""
+    configured = [name for name, profile in setup.profiles.items() if _is_configured_proxy(profile)]
+    if not configured or len(setup.profiles) == 1:
+        return []
+    applications = infer_applications(setup.audit_input.scenario).applications
+    routes = [profile.route for profile in setup.profiles.values() if profile.route]
+    callers = {name for route in routes for name in route.path[:-1]}
+    callers |= {name for name, entry in applications.items() if entry.calls is not None}
+    return [name for name in configured if name not in callers]
+
+
+def _is_configured_proxy(profile: Profile) -> bool:
+    image, container = profile.storage.data.image, profile.spec.task.container
+    can_proxy = bool(image.proxy) or image.is_web_server or "haproxy" in image.server
+    has_file = any(_PROXY_CONFIGURATION.search(mount.target) for mount in container.mounts)
+    return can_proxy and (has_file or bool(container.configs))
 
 
 def _rolls_back(profile: Profile) -> bool:

@@ -158,7 +158,8 @@ def compare_versions(
     """
     findings, known = _match_findings(old, new)
     unchanged = _find_unchanged_skipped_services(old, new)
-    caveats = [*_describe_stopped_services(old, new), *_describe_gaps(old, new)]
+    caveats = [*_describe_stopped_services(old, new), *_describe_closed_ports(old, new)]
+    caveats += _describe_gaps(old, new)
     if unchanged:
         caveats.append(f"not checked, but unchanged: {', '.join(unchanged)}")
     unchecked = [line for line in new.unchecked if line not in unchanged.values()]
@@ -199,7 +200,7 @@ def compare_versions(
         frozenset(known - deploy_findings.keys()),
         deploy_findings,
         advice,
-        tuple(caveats),
+        tuple(dict.fromkeys(caveats)),
         tuple(unchecked),
         inherited,
         frozenset(_find_regressions(old, new) - known),
@@ -311,6 +312,23 @@ def _describe_stopped_services(old: AuditedVersion, new: AuditedVersion) -> Iter
     renames = {change.before.name: f" (renamed to {name})" for name, change in changes.items()}
     if removed := [name + renames.get(name, "") for name in ran if name not in modes]:
         yield f"no longer in the stack: {', '.join(removed)}"
+
+
+def _describe_closed_ports(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+    """Name the ports that no service publishes any more. No request is sent to them to fail."""
+    before, after = (_list_published_ports(version.audit_input) for version in (old, new))
+    if closed := [f"{port} ({name})" for port, name in before.items() if port not in after]:
+        yield f"this deploy stops publishing: {', '.join(closed)}"
+
+
+def _list_published_ports(audit_input: AuditInput) -> dict[str, str]:
+    """Map each published port, such as `80/tcp`, to its service."""
+    ports = {}
+    for spec in audit_input.scenario.services:
+        for port in spec.endpoint.ports if spec.endpoint else ():
+            number = port.published or f"a dynamic port for {spec.name}:{port.target}"
+            ports[f"{number}/{port.protocol}"] = spec.name
+    return ports
 
 
 def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:

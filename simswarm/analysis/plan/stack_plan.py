@@ -16,6 +16,7 @@ from pathlib import Path
 
 from simswarm.analysis.plan.caveats import find_node_dependent_services, list_caveats
 from simswarm.analysis.plan.names import prefix_object_names
+from simswarm.analysis.shared_files import describe_shared_files, locate_referenced_files
 from simswarm.analysis.surroundings import (
     adapt_constraint,
     complete_cluster,
@@ -32,7 +33,12 @@ from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
+from simswarm.scenario.data_changes import (
+    KEEPS_OLD_VOLUME,
+    find_abandoned_directories,
+    find_continuations,
+    is_volume_redefined,
+)
 from simswarm.scenario.loading.assume import apply_assumed_settings
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.load import load_for_plan
@@ -122,7 +128,7 @@ class StackPlan:
     assumed_settings: tuple[str, ...] = ()
     """The other assumptions, such as the number and size of nodes: `cluster.workers=7 (…)`."""
     caveats: tuple[str, ...] = ()
-    """The risks to data that the simulation doesn't decide, such as an incompatible version."""
+    """The risks that the simulation doesn't decide, such as an incompatible version."""
     unused_variables: tuple[str, ...] = ()
     """The names in `env` that neither stack uses."""
     unused_old_variables: tuple[str, ...] = ()
@@ -165,6 +171,7 @@ def plan_change(
     settings = _build_stack_settings(on, env, client)
     before = settings | {"env": settings["env"] | old_env}
     stacks = _load_stack(old, on, before), _load_stack(new, on, settings)
+    shared = _describe_shared_files(stacks, old[0], new[0])
     deployed, wanted = prefix_object_names(stacks, name)
     kept = [service.name for service in wanted.services]
     left = [service.name for service in deployed.services if service.name not in kept]
@@ -203,9 +210,16 @@ def plan_change(
         data_left_behind=tuple(dict.fromkeys(_build_data_warnings(runner, start, services))),
         assumed_labels=() if _is_cluster_known(on) else _describe_node_labels(both),
         assumed_settings=_list_assumptions(both, on),
-        caveats=tuple(list_caveats(both, is_cluster_known=_is_cluster_known(on))),
+        caveats=(*list_caveats(both, is_cluster_known=_is_cluster_known(on)), *shared),
         unused_variables=_list_unused_variables(env, stacks),
         unused_old_variables=_list_unused_variables(old_env, stacks[:1]),
+    )
+
+
+def _describe_shared_files(stacks: tuple[Stack, Stack], old: Path, new: Path) -> Iterator[str]:
+    return describe_shared_files(
+        locate_referenced_files(stacks[0], [old.resolve().parent]),
+        locate_referenced_files(stacks[1], [new.resolve().parent]),
     )
 
 
@@ -326,7 +340,12 @@ def _describe_changed_storage(
             for new in after.directories
             if new.location.mount is not None
         )
-        if is_replaced and mount is not None:
+        if mount is not None and is_volume_redefined(old, after):
+            yield (
+                f"{service} gets other storage for the volume {mount.source}, but "
+                f"{KEEPS_OLD_VOLUME}; rename the volume, and copy the data"
+            )
+        elif is_replaced and mount is not None:
             kind = old.location.kind
             yield f"{service} gets a different {kind} at {mount.target}; its data is in {name}"
         else:

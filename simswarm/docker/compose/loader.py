@@ -142,14 +142,14 @@ def load(
     if purpose != "deploy":
         return replace(config, remarks=tuple(remarks))
     remarks += _warn_about_ignored_keys(contents)
-    with _attribute_errors_to_file(0, remarks):
+    with _attribute_errors_to_file(None, remarks):
         if rules.checks_images:
             _check_image_references(config.services)
     return replace(config, remarks=tuple(remarks))
 
 
 @contextmanager
-def _attribute_errors_to_file(index: int, remarks: list[StackWarning]) -> Iterator[None]:
+def _attribute_errors_to_file(index: int | None, remarks: list[StackWarning]) -> Iterator[None]:
     try:
         yield
     except StackRefusal as error:

@@ -51,8 +51,8 @@ class StackRefusal(SimswarmError):
         """
         super().__init__(message)
         self.path, self.hint, self.is_key = path, hint, key
-        self.file = 0
-        """The index of the file, if there are several."""
+        self.file: int | None = None
+        """The index of the file, or None if the error concerns the merged files."""
         self.remarks: tuple[StackWarning, ...] = ()
         """The warnings that the client printed before this error."""
         self.others: tuple[StackRefusal, ...] = ()

@@ -298,10 +298,13 @@ class _StackProblemCollector:
         path: Path,
         hint: str = "",
         *,
-        file: int = 0,
+        file: int | None = None,
         key: bool = False,
     ) -> None:
-        source = self._sources[min(file, len(self._sources) - 1)]
+        if file is None:
+            source = _find_defining_source(self._sources, path)
+        else:
+            source = self._sources[min(file, len(self._sources) - 1)]
         words = " ".join(message.replace(f"{self._folder}/", "").split())
         where = (*source.base, *path)
         if not hint and code in _REFUSALS:
@@ -410,6 +413,26 @@ class _StackProblemCollector:
             below = _locate_error(spec, error.message)
             text = f"the swarm refuses service '{spec.name}': {error.message}"
             self._add_problem("E161", text, ("services", key, *below), key=not below)
+
+
+def _find_defining_source(sources: Sequence[Source], path: Path) -> Source:
+    """Return the last file that has a path of the merged stack, or the first with most of it."""
+
+    def count_keys(source: Source) -> int:
+        full_path = (*source.base, *path)
+        return count_existing_path_keys(source.document.data, full_path) - len(source.base)
+
+    complete = [source for source in sources if path and count_keys(source) == len(path)]
+    return complete[-1] if complete else max(sources, key=count_keys)
+
+
+def count_existing_path_keys(data: Any, path: Sequence[str | int]) -> int:
+    """Return the number of leading keys of `path` that exist in the nested mapping `data`."""
+    for depth, key in enumerate(path):
+        if not isinstance(data, Mapping) or key not in data:
+            return depth
+        data = data[key]
+    return len(path)
 
 
 def _locate_error(spec: ServiceSpec, message: str) -> Path:

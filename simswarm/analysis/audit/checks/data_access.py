@@ -10,7 +10,13 @@ from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, L
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import describe_location
-from simswarm.scenario.data_changes import find_continuations, find_first_hostname
+from simswarm.scenario.data_changes import (
+    KEEPS_OLD_VOLUME,
+    find_continuations,
+    find_first_hostname,
+    get_volume_definition,
+    is_volume_redefined,
+)
 from simswarm.scenario.data_locations import is_inside
 from simswarm.scenario.mount_contents import classify_path
 from simswarm.scenario.service_data import DataDirectory
@@ -110,29 +116,38 @@ def _has_read_only_option(mount: Mount) -> bool:
 
 
 def _check_driver(change: Change, old: DataDirectory) -> Iterator[DataRisk]:
-    if old.location.kind != "volume" or old.location.mount is None:
+    previous = old.location.mount
+    if previous is None or previous.kind == "bind":
         return
-    before = _select_storage_options(old.location.mount, old)
+    before = get_volume_definition(previous)
+    is_redefined = is_volume_redefined(old, change.after.storage.data)
     for mount in _list_new_mounts(change, old):
-        after = _select_storage_options(mount, old)
-        if keys := sorted(key for key in before | after if before.get(key) != after.get(key)):
-            yield Doubt(
+        after = get_volume_definition(mount)
+        changed = sorted(key for key in before | after if before.get(key) != after.get(key))
+        becomes_read_only = _has_read_only_option(mount) and not _has_read_only_option(previous)
+        if keys := [key for key in changed if _may_select_storage(key, before["driver"], old)]:
+            cause = (
                 f"the {describe_location(old)} has a new {' and '.join(keys)}, so it may refer to "
                 "other storage on each node that creates it"
             )
+            if is_redefined:
+                cause += f"; if so, rename it and copy the data, since {KEEPS_OLD_VOLUME}"
+            yield Doubt(cause)
+        elif changed and is_redefined and not becomes_read_only:
+            yield Caveat(
+                f"the volume {previous.source} is the same storage with its new "
+                f"{' and '.join(changed)}; a node that already has it keeps the old options"
+            )
 
 
-def _select_storage_options(mount: Mount, directory: DataDirectory) -> dict[str, str]:
-    """Return the driver and those of its options that may select a volume's storage."""
-    options = dict(mount.options)
-    driver = (mount.driver or options.get("driver") or "local").removesuffix(":latest")
-    if driver == "local" and directory.location.scope == "swarm":
-        return {"driver": driver}  # The location's address already identifies the export.
-    return {"driver": driver} | {
-        key: value
-        for key, value in options.items()
-        if key.startswith("driver_opts.") and not _TUNING_OPTION.fullmatch(key)
-    }
+def _may_select_storage(key: str, driver: str, directory: DataDirectory) -> bool:
+    """Return True if a key of a volume's definition may lead to other storage."""
+    location = directory.location
+    if location.kind != "volume":
+        return False
+    if driver == "local" and location.scope == "swarm":
+        return key == "driver"  # The location's address already identifies the export.
+    return not _TUNING_OPTION.fullmatch(key)
 
 
 def _check_covering_mounts(change: Change, old: DataDirectory) -> Iterator[DataRisk]:

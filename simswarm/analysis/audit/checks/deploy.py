@@ -31,7 +31,12 @@ from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, UPDATE
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import describe_location
 from simswarm.runner.results.result import Json
-from simswarm.scenario.data_changes import find_abandoned_directories, find_continuations
+from simswarm.scenario.data_changes import (
+    KEEPS_OLD_VOLUME,
+    find_abandoned_directories,
+    find_continuations,
+    is_volume_redefined,
+)
 from simswarm.scenario.service_data import DataDirectory
 
 _REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
@@ -280,6 +285,15 @@ def _report_abandoned_directory(
     if not old.is_exact:
         assumptions.append(f"{old.path} holds data")
     weakness = _build_data_loss(transition, change, effect, cause, ("volumes",), assumptions)
+    if is_volume_redefined(old, change.after.storage.data):
+        weakness = weakness._replace(
+            message=f"this deploy can start {name} without its data",
+            cause=f"{cause}; {KEEPS_OLD_VOLUME}",
+        )
+        advice = (
+            f"keep the old options, or rename the volume, stop {change.before.name}, and copy the "
+            "data to the new volume before the deploy"
+        )
     return DeployWeakness(name, weakness, advice)
 
 

@@ -2,34 +2,25 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import Weakness, format_seconds
+from simswarm.analysis.audit.services.lifetime import is_queue_worker
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.runner.waiting import get_duration_upper_bound
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.defaults import STOP_GRACE
-from simswarm.swarm.model.specs import ContainerSpec
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 _JOB_TIME: Duration = 30 * SECOND
 """The time that a queue worker is assumed to need for its longest job."""
 _MAX_TESTED_GRACE: Duration = 10 * MINUTE
 _GRACE_KEY = ("stop_grace_period",)
-_QUEUE_WORKER = re.compile(
-    r"(^|[\s/])("
-    r"(celery|rq|taskiq)( \S+){0,8} worker|rqworker|dramatiq|rundramatiq|huey_consumer(\.py)?"
-    r"|run_huey|qcluster|arq|sidekiq|shoryuken|(resque|jobs):work|good_job start|solid_queue:start"
-    r"|queue:(work|listen)|artisan horizon|messenger:consume"
-    r")([\s;\"']|$)"
-)
-"""The commands of workers that finish their current job before they exit on SIGTERM."""
 
 
 class _SlowStop(NamedTuple):
@@ -40,14 +31,6 @@ class _SlowStop(NamedTuple):
     grace_period: Duration | None
     """A sufficient grace period, or None if no period is."""
     assumptions: tuple[str, ...] = ()
-
-
-def is_queue_worker(container: ContainerSpec) -> bool:
-    """Return True if a container runs the worker of a well-known job queue."""
-    words = " ".join((*container.command, *container.args)).split()
-    # In `celery -A worker beat`, "worker" names the application.
-    command = re.sub(r" (-A|--app) \S+", "", " ".join(words))
-    return _QUEUE_WORKER.search(command) is not None
 
 
 def list_shutdown_probes(setup: Setup) -> Iterator[Probe]:

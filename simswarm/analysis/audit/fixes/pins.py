@@ -87,7 +87,8 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
         return Proposal(advise_on_copies(profile))
     return Proposal(
         "merge the copies of the data; then run one pinned replica, or use shared storage if "
-        "several tasks may write to the same files"
+        "several tasks may write to the same files: copy the data to a volume with a new name, "
+        "since a node ignores new driver_opts for a volume that it already has"
     )
 
 

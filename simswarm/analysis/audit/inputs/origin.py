@@ -5,11 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
 from simswarm.files.problems import Place
-from simswarm.scenario.loading.stack_files import LoadedStack, Source
+from simswarm.scenario.loading.stack_files import LoadedStack, Source, count_existing_path_keys
 from simswarm.scenario.model.stack import Stack
 
 ValueT = TypeVar("ValueT")
@@ -60,12 +60,12 @@ class StackOrigin:
             ordered = sorted(ordered, key=lambda own: OVERRIDE_HEADER in own.document.first_line)
         source = max(
             ordered,
-            key=lambda candidate: _count_existing_path_keys(
+            key=lambda candidate: count_existing_path_keys(
                 candidate.document.data, (*candidate.base, *path)
             ),
         )
         full_path = (*source.base, *path)
-        if keys and _count_existing_path_keys(source.document.data, full_path) < len(full_path):
+        if keys and count_existing_path_keys(source.document.data, full_path) < len(full_path):
             return self.locate_key(service)
         return source.document.place(full_path, key=True)
 
@@ -107,12 +107,3 @@ def parse_minor_version(version: str | None) -> int:
         return sys.maxsize
     minor = str(version).partition(".")[2]
     return int(minor) if minor.isdecimal() else 0
-
-
-def _count_existing_path_keys(data: Any, path: Sequence[str | int]) -> int:
-    """Return the number of leading keys of `path` that exist in the nested mapping `data`."""
-    for depth, key in enumerate(path):
-        if not isinstance(data, Mapping) or key not in data:
-            return depth
-        data = data[key]
-    return len(path)

@@ -31,8 +31,8 @@ def list_first_files(stacks: StackPaths) -> list[Path]:
 def build_search_paths(old: StackPaths, current: StackPaths) -> SearchPaths:
     """Return the directories in which older stack files find the files that they refer to.
 
-    An older file is usually a lone copy from `git show`, so its paths are relative to the current
-    file. One with the same name may be part of another checkout, whose files then come first.
+    An older file with the name of the current one is taken to be part of another checkout, whose
+    files come first. Any other is a lone copy, so its paths are relative to the current file.
     """
     if isinstance(old, Mapping) and isinstance(current, Mapping):
         current = {name: current[name] for name in old}

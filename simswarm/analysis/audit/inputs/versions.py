@@ -12,7 +12,7 @@ from typing import NamedTuple
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.own_names import name_misaddressed_networks
-from simswarm.analysis.audit.inputs.paths import StackPaths, list_files
+from simswarm.analysis.audit.inputs.paths import StackPaths, build_search_paths, list_files
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_directory import list_yaml_files
 from simswarm.analysis.audit.inputs.stack_names import StackArgument
@@ -22,8 +22,10 @@ from simswarm.analysis.audit.inputs.stack_selection import (
     select_old_stacks,
     select_stacks,
 )
+from simswarm.analysis.shared_files import describe_shared_files, locate_referenced_files
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.files.userfiles import real_path
+from simswarm.scenario.text.files import SearchPaths
 from simswarm.swarm.base.errors import ScenarioError
 
 COMPARED_WITH = "compared with"
@@ -75,7 +77,19 @@ def read_versions(
                 old = _add_given_name(read_audit_input(older.matched, options, stacks), against)
             name = old.origins[0].given_name or current.origins[0].given_name
             old = name_misaddressed_networks(_add_task_hosts(old, options, name), name)
+            old_files = _locate_files(old, build_search_paths(older.matched, stacks))
+            shared = describe_shared_files(old_files, _locate_files(current, {}))
+            current = replace(current, comparison_scope=[*scope, *shared])
     return Versions(current, old, files)
+
+
+def _locate_files(audit_input: AuditInput, search_paths: SearchPaths) -> dict[Path, str]:
+    """Return the config, secret and env files of all stacks, as `locate_referenced_files` does."""
+    located: dict[Path, str] = {}
+    for stack, origin in zip(audit_input.scenario.stack, audit_input.origins, strict=True):
+        first = Path(origin.files[0])
+        located |= locate_referenced_files(stack, search_paths.get(first, [first.parent]))
+    return located
 
 
 def _add_given_name(audit_input: AuditInput, arguments: Sequence[StackArgument]) -> AuditInput:

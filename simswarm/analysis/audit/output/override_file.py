@@ -74,26 +74,28 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
     else:
         remarks += ["This file contains no fix, so you don't need to deploy it."]
     remarks += format_manual_edits(changes, [origin])
-    remarks += _format_remaining_data_findings(report, origin)
+    remarks += _format_remaining_findings(report, origin)
     lines = [f"# {' '.join(line.splitlines())}" for line in remarks]
     if origin.version is not None:
         lines.append(f'version: "{origin.version}"')
     return "\n".join((*lines, *format_yaml_block({"services": services}))) + "\n"
 
 
-def _format_remaining_data_findings(report: Report, origin: StackOrigin) -> Iterator[str]:
-    """Yield the data findings without a fix, so that the file doesn't seem to protect all data."""
-    entries = [
+def _format_remaining_findings(report: Report, origin: StackOrigin) -> Iterator[str]:
+    """Yield the data findings and outages without a fix, so that the file doesn't seem complete."""
+    remaining = [
         entry
         for entry in report.entries
-        if entry.finding.severity == "data" and entry.finding.service in origin.keys
+        if entry.finding.service in origin.keys and entry.is_actionable
         if entry.fix is None and not entry.accepted
     ]
-    if entries:
-        yield "This file doesn't fix these risks to data; resolve them manually:"
-    for entry in entries:
-        yield f"  {entry.finding.message}"
-        yield from textwrap.wrap(entry.advice, 96, initial_indent="    ", subsequent_indent="    ")
+    for severity, title in (("data", "risks to data"), ("outage", "outages")):
+        entries = [entry for entry in remaining if entry.finding.severity == severity]
+        if entries:
+            yield f"This file doesn't fix these {title}; resolve them manually:"
+        for entry in entries:
+            yield f"  {entry.finding.message}"
+            yield from (f"    {line}" for line in textwrap.wrap(entry.advice, 92))
 
 
 def format_yaml_block(data: Json, indent: str = "") -> Iterator[str]:

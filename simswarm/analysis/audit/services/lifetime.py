@@ -62,6 +62,14 @@ _ENDLESS_LOOP = re.compile(r"\bwhile (true|:)\s*[;\n](?!.*\b(break|exit)\b)", re
 """A loop that is certain not to end."""
 _LOOP = re.compile(r"\b(while|until|watch|crond?|daemon|tail|infinity)\b")
 """Words that suggest that a script may keep running."""
+_QUEUE_WORKER = re.compile(
+    r"(^|[\s/])("
+    r"(celery|rq|taskiq)( \S+){0,8} worker|rqworker|dramatiq|rundramatiq|huey_consumer(\.py)?"
+    r"|run_huey|qcluster|arq|sidekiq|shoryuken|(resque|jobs):work|good_job start|solid_queue:start"
+    r"|queue:(work|listen)|artisan horizon|messenger:consume"
+    r")([\s;\"']|$)"
+)
+"""The commands of workers that finish their current job before they exit on SIGTERM."""
 
 
 def runs_one_off_command(container: ContainerSpec) -> bool:
@@ -78,6 +86,14 @@ def runs_migration(container: ContainerSpec) -> bool:
     if _LOOP.search(_join_command(container)) or _SERVER_COMMAND.search(command):
         return False
     return _MIGRATION.search(_strip_shell_and_flags(command)) is not None
+
+
+def is_queue_worker(container: ContainerSpec) -> bool:
+    """Return True if a container runs the worker of a well-known job queue."""
+    words = " ".join((*container.command, *container.args)).split()
+    # In `celery -A worker beat`, "worker" names the application.
+    command = re.sub(r" (-A|--app) \S+", "", " ".join(words))
+    return _QUEUE_WORKER.search(command) is not None
 
 
 def is_evidently_one_off(service: KnownService) -> bool:
@@ -144,6 +160,8 @@ def may_run_once(
     restart, health = _get_restart_policy(service), container.health
     if not _is_limited(restart) and not _is_periodic(restart):
         return False
+    if is_queue_worker(container) and not _may_exit_when_done(container):
+        return False
     if ONE_SHOT.search(service.short_name):
         return True
     # `depends_on` is no evidence: it is also how a server waits for its migration.
@@ -173,6 +191,11 @@ def may_run_once(
         other is not service and other.spec.labels == service.spec.labels for other in services
     )
     return not (service.ports or is_called or (is_exposed and has_own_labels))
+
+
+def _may_exit_when_done(container: ContainerSpec) -> bool:
+    """Return True for a flag such as `--burst`, or a last command that is known to end."""
+    return bool(_ONE_OFF_FLAGS.search(_join_command(container))) or runs_one_off_command(container)
 
 
 def infer_short_lived_reason(service: KnownService, data: ServiceData) -> str | None:

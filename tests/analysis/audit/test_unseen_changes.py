@@ -1,0 +1,100 @@
+"""An audit and a plan name what they can't see in a stack, or in a change to it."""
+
+from pathlib import Path
+
+import pytest
+
+from simswarm.analysis.audit.assumptions import list_input_assumptions
+from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
+from simswarm.analysis.audit.inputs.versions import read_versions
+from simswarm.analysis.audit.output.override_file import format_override_file
+from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.analysis.plan.stack_plan import plan_change
+from simswarm.files.problems import ScenarioErrors
+from tests.analysis.audit.audited import InProcess, audited, subject_of
+from tests.analysis.audit.test_comparison import APP, compare, write_stack
+
+NFS = {"rows": {"driver_opts": {"type": "nfs", "o": "addr=nas", "device": ":/rows"}}}
+LIMITED = {"restart_policy": {"condition": "on-failure", "max_attempts": 3}}
+NGINX = {"image": "nginx:1", "ports": ["80:80"], "volumes": ["./a.conf:/etc/nginx/nginx.conf:ro"]}
+
+
+def write_checkout(file: Path) -> Path:
+    services = {"app": {"image": "app:1", "configs": ["site"], "env_file": "app.env"}}
+    write_stack(file, services, version="3.9", configs={"site": {"file": "./site.conf"}})
+    (file.parent / "site.conf").write_text("listen 80\n")
+    (file.parent / "app.env").write_text("A=1\n")
+    return file
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "is_shared"), [("new/old.yml", True), ("old/stack.yml", False)])
+def test_the_files_that_both_versions_read_are_named(tmp_path, name, is_shared):
+    old, new = write_checkout(tmp_path / name), write_checkout(tmp_path / "new/stack.yml")
+    arguments = list_stack_arguments(new), list_stack_arguments(old)
+    scope = read_versions(*arguments, InputOptions(), pytest.fail).current.comparison_scope
+    for lines in (scope, plan_change(old, new).caveats):
+        assert any("site.conf" in line and "app.env" in line for line in lines) == is_shared
+
+
+@pytest.mark.slow
+def test_new_options_for_a_volume_of_the_same_name_split_its_data(tmp_path):
+    old = write_stack(tmp_path / "old.yml", {"app": APP}, version="3.9")
+    new = write_stack(tmp_path / "stack.yml", {"app": APP}, version="3.9", volumes=NFS)
+    options = InputOptions(nodes=2)
+    versions = read_audit_input([new], options), read_audit_input([old], options, [new])
+    report = Auditor(InProcess()).audit(*versions)
+    (entry,) = (entry for entry in report.entries if entry.is_caused_by_deploy)
+    assert "splits between nodes" in entry.finding.cause
+    assert "rename the volume" in entry.advice
+    assert any("rename the volume" in line for line in plan_change(old, new).data_left_behind)
+
+
+@pytest.mark.parametrize("services", [{"web": {"user": "1"}}, {"app": {"image": "APP"}}])
+def test_an_error_in_merged_files_points_to_the_file_that_causes_it(tmp_path, services):
+    first = write_stack(tmp_path / "a.yml", {"app": APP})
+    second = write_stack(tmp_path / "b.yml", services)
+    with pytest.raises(ScenarioErrors) as errors:
+        read_audit_input([first, second], InputOptions())
+    assert [Path(problem.file).name for problem in errors.value.problems] == ["b.yml"]
+
+
+@pytest.mark.parametrize(
+    ("proxy", "keys", "is_assumed"),
+    [
+        (NGINX, {}, True),
+        (NGINX | {"volumes": []}, {}, False),
+        (NGINX | {"depends_on": ["app"]}, {}, False),
+        (NGINX, {"applications": {"proxy": {"calls": []}}}, False),
+    ],
+)
+def test_a_configured_proxy_without_backends_is_an_assumption(tmp_path, proxy, keys, is_assumed):
+    subject = subject_of(tmp_path, {"proxy": proxy, "app": {"image": "app:1"}}, **keys)
+    lines = list_input_assumptions(Setup(subject, build_profiles(subject)), {})
+    assert any("no calls from proxy" in line for line in lines) == is_assumed
+
+
+@pytest.mark.parametrize(
+    ("command", "may_run_once"), [("celery -A shop worker", False), ("rq worker --burst", True)]
+)
+def test_a_queue_worker_is_no_one_off_command(tmp_path, command, may_run_once):
+    subject = subject_of(tmp_path, {"a": {"image": "a:1", "command": command, "deploy": LIMITED}})
+    assert build_profiles(subject)["a"].may_run_once == may_run_once
+
+
+@pytest.mark.slow
+def test_the_override_file_lists_the_outages_that_it_does_not_fix(tmp_path):
+    report = audited(tmp_path, {"app": {"image": "app:1", "command": "run", "deploy": LIMITED}})
+    text = format_override_file(report, report.origins[0], "", {})
+    assert "never replaced" in text.partition("doesn't fix these outages")[2]
+
+
+@pytest.mark.slow
+def test_a_port_that_is_no_longer_published_is_named(tmp_path):
+    old, new = ({"image": "app:1", "ports": ports} for ports in (["80:80", "81:81"], ["81:82"]))
+    report = compare(tmp_path, {"app": old}, {"app": new})
+    assert "this deploy stops publishing: 80/tcp (app)" in report.caveats
