@@ -25,7 +25,8 @@ from simswarm.analysis.audit.checks.host_names import describe_misspelled_hosts
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.readers import describe_doubtful_readers
 from simswarm.analysis.audit.checks.replication import (
-    describe_separate_databases,
+    describe_separate_copies,
+    list_independence_assumptions,
     list_replication_assumptions,
 )
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
@@ -171,7 +172,7 @@ class _AuditState:
             *describe_doubtful_pins(results.setup, losing_data),
             *describe_doubtful_readers(results.setup),
             *describe_unmounted_paths(results.setup),
-            *describe_separate_databases(results.setup),
+            *describe_separate_copies(results.setup),
             *describe_misspelled_hosts(audit_input),
         )
         effects = summarize_effects(results.setup, results.observations)
@@ -204,6 +205,7 @@ class _AuditState:
                 *audit_input.comparison_scope,
                 *(f"assumed {count}" for count in audit_input.default_node_counts),
                 *audit_input.missing.list_caveats(selected.profiles),
+                *list_independence_assumptions(results.setup),
                 *(() if self.comparison is None else self.comparison.caveats),
             ),
         )

@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple
 from simswarm.analysis.audit.checks.context import Observations
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Crash, Deploy, Experiment, Patch, Release
+from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.planning import list_experiments
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import (
@@ -218,10 +219,10 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
         ):
             worst = table[name].get(column, Cell(0, False))
             has_lost_data = worst.has_lost_data or effect.has_lost_data
-            # In these cases, every replacement of the only task starts empty.
+            # In these cases, every replacement of a task starts empty.
             storage = setup.profiles[name].storage
             if storage.is_volume_missing or storage.lacks_hostname:
-                has_lost_data |= effect.down > 0
+                has_lost_data |= effect.down > 0 or _replaces_task(setup, experiment, name, effect)
             if isinstance(experiment, Release):
                 # Any release may move a task, even if the scheduler didn't in this one.
                 relocated = observations.get(Release(name, "relocated"))
@@ -244,6 +245,16 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
             table[name][column] = cell._replace(is_lower_bound=cell.seconds < INDEFINITE)
     unchecked = setup.audit_input.missing.unchecked_services
     return {name: cells for name, cells in table.items() if name not in unchecked}
+
+
+def _replaces_task(setup: Setup, experiment: Experiment, name: str, effect: Effect) -> bool:
+    """Return True if an experiment replaces a task of a service, even without any downtime."""
+    match experiment:
+        case Crash() if setup.baseline is not None:
+            return any(node in experiment.nodes for node in setup.get_baseline_nodes(name))
+        case Release(service) if service == name:
+            return effect.update == "completed" or not setup.profiles[name].starts_first
+    return isinstance(experiment, Patch)
 
 
 def _list_incomplete_cells(setup: Setup, observations: Observations) -> Iterator[tuple[str, str]]:

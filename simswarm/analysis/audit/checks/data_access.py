@@ -224,7 +224,10 @@ def _check_path_settings(change: Change, kept: list[DataDirectory]) -> Iterator[
     before, after = _find_named_paths(change.before), _find_named_paths(change.after)
     for address, path in before.items():
         if address not in after and any(is_inside(path, directory.path) for directory in kept):
-            yield Doubt(f"its settings no longer name {path}, which may hold data")
+            if path in _list_setting_paths(change.after):
+                yield Doubt(f"its settings still name {path}, but the mount that held it changes")
+            else:
+                yield Doubt(f"its settings no longer name {path}, which may hold data")
             return
     old_variables = change.before.spec.task.container.env
     for variable in change.after.spec.task.container.env:
@@ -237,13 +240,18 @@ def _check_path_settings(change: Change, kept: list[DataDirectory]) -> Iterator[
 
 def _find_named_paths(profile: Profile) -> dict[str, str]:
     """Return the paths on data mounts that variables or arguments name, by their addresses."""
-    container, paths = profile.spec.task.container, {}
+    paths = {}
+    for path in _list_setting_paths(profile):
+        for directory in profile.storage.data.persistent:
+            below = path.removeprefix(directory.path.rstrip("/"))
+            if is_inside(path, directory.path) and not NOT_DATA.search(below):
+                paths[directory.location.address + below] = path
+    return paths
+
+
+def _list_setting_paths(profile: Profile) -> Iterator[str]:
+    container = profile.spec.task.container
     settings = [text for text in container.env if not NOT_DATA.search(text.partition("=")[0])]
     settings.append(container.options.directory)
     for setting in (*settings, *container.command[1:], *container.args):
-        for path in map(posixpath.normpath, _PATH.findall(setting)):
-            for directory in profile.storage.data.persistent:
-                below = path.removeprefix(directory.path.rstrip("/"))
-                if is_inside(path, directory.path) and not NOT_DATA.search(below):
-                    paths[directory.location.address + below] = path
-    return paths
+        yield from map(posixpath.normpath, _PATH.findall(setting))

@@ -83,10 +83,13 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
 
 def advise_on_stuck_update(profile: Profile) -> str:
     """Return advice for a service whose new task can't be scheduled next to the old one."""
-    if not profile.is_replicated and host_ports(profile.spec):
-        # A global task is replaced on its own node, where no capacity frees the port.
+    if host_ports(profile.spec):
+        # No capacity frees the port, and on another node the task would have another address.
         return "use order: stop-first"
-    return "use order: stop-first, or leave capacity for one more task" + warn_of_more_room(profile)
+    alternative = "leave capacity for one more task"
+    if 0 < profile.spec.task.placement.max_replicas * len(profile.nodes) <= profile.tasks:
+        alternative = "add an eligible node"
+    return f"use order: stop-first, or {alternative}{warn_of_more_room(profile)}"
 
 
 def _describe_failed_requests(effect: Effect) -> str:

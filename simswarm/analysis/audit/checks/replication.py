@@ -13,11 +13,15 @@ from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.model.applications import Application
 
 _REPLICATION = re.compile(
     r"repl(ica|set|mgr)|cluster|galera|wsrep|patroni|(?<![a-z])(seeds?|join|peers?)(?![a-z])",
     re.IGNORECASE,
 )
+_NODE_INTERNALS = re.compile(r"/$|/(proc|sys|var/log|var/lib/docker|(var/)?run/docker\.sock)(/|$)")
+"""The host paths through which an agent, such as a log shipper, observes its node."""
 
 
 def check_added_tasks(change: Change) -> Iterator[DataRisk]:
@@ -37,28 +41,82 @@ def check_added_tasks(change: Change) -> Iterator[DataRisk]:
 
 
 def list_replication_assumptions(setup: Setup) -> Iterator[str]:
-    """Yield an assumption for each database whose settings suggest that its tasks replicate."""
-    for profile in filter(_seems_to_replicate, _list_databases_with_copies(setup)):
+    """Yield an assumption for each server whose settings suggest that its tasks replicate."""
+    for profile in filter(_is_replicating_store, _list_services_with_copies(setup)):
         yield f"the tasks of {profile.name} replicate each other, since each has its own volume"
 
 
-def describe_separate_databases(setup: Setup) -> Iterator[str]:
-    """Yield a "not checked" line for each database whose tasks may each have different data."""
-    for profile in _list_databases_with_copies(setup):
-        if not _seems_to_replicate(profile):
+def list_independence_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield an assumption for each other service whose requests may find different files."""
+    for profile in _list_services_with_copies(setup):
+        if _is_replicating_store(profile) or _keeps_user_data(profile) or _is_node_agent(profile):
+            continue
+        if _receives_requests(setup, profile):
             yield (
-                f"whether the {profile.tasks} tasks of {profile.name} have the same data: each "
-                "node has its own volume, and no setting suggests replication; run one pinned "
-                "task, or declare x-simswarm: {applications: {NAME: {state: quorum}}}"
+                f"assumed that the tasks of {profile.name} don't need each other's files: each "
+                f"node has its own {profile.storage.local[0]}"
             )
 
 
-def _list_databases_with_copies(setup: Setup) -> Iterator[Profile]:
+def describe_separate_copies(setup: Setup) -> Iterator[str]:
+    """Yield a "not checked" line for each server whose tasks may have different user data."""
+    for profile in _list_services_with_copies(setup):
+        if not _keeps_user_data(profile) or _is_replicating_store(profile):
+            continue
+        alternative = "declare x-simswarm: {applications: {NAME: {state: quorum}}}"
+        if profile.storage.can_share_files:
+            alternative = "use shared storage (audit.shared, if it is shared already)"
+        yield (
+            f"whether the {profile.tasks} tasks of {profile.name} have the same data: each "
+            "node has its own volume, and no setting suggests replication; run one pinned "
+            f"task, or {alternative}"
+        )
+
+
+def _list_services_with_copies(setup: Setup) -> Iterator[Profile]:
     for profile in setup.profiles.values():
-        storage = profile.storage
-        is_server = storage.is_database and storage.data.runs_server
-        if is_server and storage.local and profile.tasks > 1 and len(profile.eligible_nodes) > 1:
+        if profile.storage.local and profile.tasks > 1 and len(profile.eligible_nodes) > 1:
             yield profile
+
+
+def _keeps_user_data(profile: Profile) -> bool:
+    """Return True if a service's image is known to keep user data on its node-local mounts."""
+    data = profile.storage.data
+    if data.image.holds == "files":
+        return any(entry.is_exact and entry.location.scope == "node" for entry in data.directories)
+    return profile.storage.is_database and data.runs_server
+
+
+def _is_replicating_store(profile: Profile) -> bool:
+    storage = profile.storage
+    if profile.quorum:
+        return True
+    # In the settings of any other program, a word like "cluster" is about the servers that it uses.
+    can_replicate = storage.data.image.holds in ("database", "store") and storage.data.runs_server
+    return can_replicate and _seems_to_replicate(profile)
+
+
+def _is_node_agent(profile: Profile) -> bool:
+    if profile.is_replicated or profile.storage.is_store or profile.storage.data.image.proxy:
+        return False
+    mounts = profile.spec.task.container.mounts
+    return any(_NODE_INTERNALS.match(mount.source) for mount in mounts)
+
+
+def _receives_requests(setup: Setup, profile: Profile) -> bool:
+    is_known_server = profile.storage.is_store and profile.storage.data.runs_server
+    if profile.route is not None or is_known_server or profile.uses_host_network:
+        return True
+    # A caller that no client reaches, such as a queue worker, is on no route.
+    inferred = infer_applications(setup.audit_input.scenario)
+    services = inferred.services
+    for caller in services:
+        for call in inferred.applications.get(caller.name, Application()).calls or ():
+            for name in call.names:
+                callees = services.resolve_from_caller(name, caller)
+                if any(callee.name == profile.name for callee in callees):
+                    return True
+    return False
 
 
 def _seems_to_replicate(profile: Profile) -> bool:

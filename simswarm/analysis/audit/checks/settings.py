@@ -38,6 +38,7 @@ _SELECTS_DATABASE = re.compile(
     r"|datasource)(_file)?$",
     re.IGNORECASE,
 )
+_DATA_NAME = re.compile(r"(?<![a-z])(storage|data)(base|dir|path|root)?(?![a-z])", re.IGNORECASE)
 _CREDENTIALS_OR_OPTIONS = re.compile(r"[^/@]*@|\?.*")
 _FILE_FORMAT = re.compile(r"(page|block|seg)[_-]?size|lower[_-]case|encrypt", re.IGNORECASE)
 _VARIANT = re.compile(
@@ -88,15 +89,20 @@ def check_settings(change: Change) -> Iterator[DataRisk]:
 
 
 def describe_unmounted_paths(setup: Setup) -> Iterator[str]:
-    """Yield a "not checked" line for each database whose command may move its data directory."""
+    """Yield a "not checked" line for each setting that may put data outside the mounts."""
     for name, profile in setup.profiles.items():
         storage, image = profile.storage, profile.spec.task.container.image
-        if not (storage.is_database and storage.data.runs_server and storage.has_data_mount):
+        if not storage.has_data_mount:
             continue
         if "data" in setup.audit_input.scenario.image(image).model_fields_set:
             continue
-        for setting in _list_arguments(profile):
-            if setting.name != _ARGUMENT and _is_unmounted_path(profile, setting):
+        # Any flag of a database may move its data. Otherwise, the setting's name must say so.
+        is_server = storage.is_database and storage.data.runs_server
+        flags = _list_arguments(profile) if is_server else []
+        for setting in dict.fromkeys(_list_settings(profile)):
+            is_flag = setting in flags and setting.name != _ARGUMENT
+            may_move_data = is_flag or _DATA_NAME.search(setting.name)
+            if may_move_data and _is_unmounted_path(profile, setting):
                 yield (
                     f"whether {name} keeps its data: {setting.name} names a path that is on none "
                     "of its mounts; mount it, or state the data directory (images.IMAGE.data)"
@@ -136,7 +142,9 @@ def _is_unmounted_path(profile: Profile, setting: _Setting) -> bool:
     if match is None or is_secret(*setting) or _URL_PATH_NAME.search(setting.name):
         return False
     path, container = posixpath.normpath(match[1]), profile.spec.task.container
-    if _SYSTEM_PATH.match(path) or NOT_DATA.search(setting.name) or NOT_DATA.search(path):
+    seems_disposable = _SYSTEM_PATH.match(path) or NOT_DATA.search(f"{setting.name} {path}")
+    # Such a name outweighs the path, as in `acme.storage=/etc/certs/acme.json`.
+    if seems_disposable and not setting.name.lower().endswith((".storage", "acme_storage")):
         return False
     if path in (*container.command, *container.args)[:1]:
         return False  # This is the program.

@@ -48,12 +48,15 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
             tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
         return Proposal(description, keys, tuple(tradeoff), pin)
     # Pinning several tasks to one node would remove their redundancy, and make them share the data.
-    where = "on a pinned node" if profile.tasks == 1 else "for each task, with one task per node"
+    where = _describe_safe_layout(profile)
     if target := profile.storage.data.read_only_target:
         return Proposal(f"remove :ro (or read_only: true) from the mount at {target}")
     if unmounted := profile.storage.data.unmounted:
         path = find_mount_point(profile.storage.data.image, unmounted[0])
-        return Proposal(f"back up the data, then restore it into a volume at {path} {where}")
+        advice = f"back up the data, then restore it into a volume at {path} {where}"
+        if others := [entry for entry in profile.storage.data.mounted if not entry.is_exact]:
+            advice += f"; if the mount at {others[0].path} is meant for it, correct its target"
+        return Proposal(advice)
     if profile.storage.is_volume_missing or profile.storage.unnamed:
         return Proposal(f"back up the data, then restore it into a named volume {where}")
     if profile.storage.lacks_hostname:
@@ -83,13 +86,16 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
             "other services write to its data too: bring all their data to one node, then pin "
             "them all to that node"
         )
-    if profile.storage.is_store:
-        return Proposal(advise_on_copies(profile))
-    return Proposal(
-        "merge the copies of the data; then run one pinned replica, or use shared storage if "
-        "several tasks may write to the same files: copy the data to a volume with a new name, "
-        "since a node ignores new driver_opts for a volume that it already has"
-    )
+    return Proposal(advise_on_copies(profile))
+
+
+def _describe_safe_layout(profile: Profile) -> str:
+    """Return where a service's volume must be, so that every request finds the data."""
+    if profile.tasks == 1:
+        return "on a pinned node"
+    if profile.storage.can_share_files and not profile.quorum:
+        return "on shared storage, or on a pinned node with one replica"
+    return "for each task, with one task per node, if the tasks replicate each other"
 
 
 def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterator[Pin]:

@@ -86,6 +86,9 @@ def _build_update_settings(
     if can_overlap and not profile.starts_first:
         set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
+        reserved = profile.spec.task.reservations
+        if reserved.nano_cpus or reserved.memory_bytes:
+            tradeoff.append("a deploy stalls unless a node has room for one more reservation")
     elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
         set_update_key("parallelism", 1)
     if is_broken:

@@ -15,7 +15,13 @@ IF_CAPACITY = "if your nodes have the ports and resources for one more task (--o
 
 
 def advise_on_copies(profile: Profile) -> str:
-    """Return the step that a service still lacks to keep each task with its copy of the data."""
+    """Return the step that a service still lacks to keep each task with its data."""
+    if profile.storage.can_share_files and not profile.quorum:
+        return (
+            "merge the copies of the data; then run one pinned replica, or use shared storage if "
+            "several tasks may write to the same files: copy the data to a volume with a new name, "
+            "since a node ignores new driver_opts for a volume that it already has"
+        )
     container = profile.spec.task.container
     sources = (mount.source for mount in container.mounts)
     if any(".Task.Slot" in text for text in (container.hostname, *container.env, *sources)):

@@ -83,11 +83,14 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
 
 def _format_remaining_findings(report: Report, origin: StackOrigin) -> Iterator[str]:
     """Yield the data findings and outages without a fix, so that the file doesn't seem complete."""
+    # A pin is proposed for a service's data, but it keeps the service's address too.
+    pinned = [name for pin in report.changes.pins for name in (*pin.services, *pin.readers)]
+    fixed_by_pins = {("moving-address", name) for name in pinned}
     remaining = [
         entry
         for entry in report.entries
         if entry.finding.service in origin.keys and entry.is_actionable
-        if entry.fix is None and not entry.accepted
+        if entry.fix is None and not entry.accepted and entry.finding.key not in fixed_by_pins
     ]
     for severity, title in (("data", "risks to data"), ("outage", "outages")):
         entries = [entry for entry in remaining if entry.finding.severity == severity]

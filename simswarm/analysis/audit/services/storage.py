@@ -76,6 +76,12 @@ class Storage(NamedTuple):
         return any(directory.is_exclusive for directory in self.data.persistent)
 
     @property
+    def can_share_files(self) -> bool:
+        """True unless the program is known to need a data directory for each of its tasks."""
+        image = self.data.image
+        return not image.is_exclusive and image.holds not in ("database", "store")
+
+    @property
     def has_versioned_data(self) -> bool:
         """True if the service has data that an older version might misread or damage."""
         if self.is_volume_missing:

@@ -8,7 +8,7 @@ from simswarm.analysis.audit.checks.data_risks import Caveat, Doubt
 from simswarm.analysis.audit.checks.deploy import find_all_data_risks
 from simswarm.analysis.audit.checks.readers import list_reader_probes
 from simswarm.analysis.audit.checks.replication import (
-    describe_separate_databases,
+    describe_separate_copies,
     list_replication_assumptions,
 )
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
@@ -89,7 +89,7 @@ def test_replicas_of_a_database_are_assumed_to_replicate_or_not_checked(
 ):
     setup = set_up(tmp_path, {"db": DB | {"command": command, "deploy": {"replicas": 3}}})
     assert bool(list(list_replication_assumptions(setup))) == replicates
-    assert bool(list(describe_separate_databases(setup))) != replicates
+    assert bool(list(describe_separate_copies(setup))) != replicates
 
 
 @pytest.mark.slow
