@@ -26,6 +26,7 @@ The fields are documented in `plan.py`. Individual events are converted in `plan
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
 from functools import cache
 from operator import itemgetter
@@ -54,7 +55,7 @@ from simswarm.hunt.raft.plan import Fault, Plan
 from simswarm.scenario.grammar.durations import parse_signed_duration
 from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe_value, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_scenario, read_document
 from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import Network
@@ -144,7 +145,11 @@ def read(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> F
     Raises:
         ScenarioErrors: The file is invalid; the exception lists all errors.
     """
-    return scenario_to_finding(load_scenario(source, settings))
+    scenario = load_scenario(source, settings)
+    if scenario.hunt is None:  # The loader keeps the positions for errors only with `x-hunt`.
+        origin = dataclasses.replace(scenario.origin, document=read_document(source))
+        scenario = scenario.with_origin(origin)
+    return scenario_to_finding(scenario)
 
 
 def scenario_to_finding(scenario: Scenario) -> Finding:
@@ -275,9 +280,11 @@ class _FindingReader:
 
     def _check_managers_only(self) -> None:
         scenario, cluster = self._scenario, self._scenario.cluster
-        hint = f"remove '{HUNT}' to simulate a complete swarm"
         for key in SWARM_ONLY:
             if getattr(scenario, key) not in (None, (), {}):
+                hint = f"remove '{key}'"
+                if scenario.hunt is not None:
+                    hint += f", or remove '{HUNT}' to simulate a complete swarm"
                 message = f"a managers-only hunt doesn't support '{key}'"
                 self._report_error("E110", message, (key,), hint, key=True)
         if scenario.x_mutant is not None:

@@ -11,7 +11,7 @@ Inputs and effects are defined in `vocabulary.py`, and executed by `sim/driver.p
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from random import Random
 
 from simswarm.hunt.raft.kv_state_machine import Done, Redirect, frame_to_entry_data
@@ -103,10 +103,27 @@ class Adapter:
             view: object = make_view()
         except (Exception, SystemExit) as error:
             raise exception_to_violation(self.name, error) from error
-        if view is not None and not isinstance(view, View):
+        if view is None:
+            return None
+        if not isinstance(view, View):
             raise self._build_usage_error("view() must return a lab.View", view)
-        self.last_view = view or self.last_view
+        self._check_view_fields(view)
+        self.last_view = view
         return view
+
+    def _check_view_fields(self, view: View) -> None:
+        """Refuse a malformed view, which the checks would mistake for a bug in the protocol."""
+        if view.leads not in (True, False):
+            raise self._build_usage_error("View.leads must be True or False", view.leads)
+        if not isinstance(view.log, Collection):
+            raise self._build_usage_error("View.log must be a list", view.log)
+        for name, lowest in (("term", 0), ("committed", 0), ("first", 1)):
+            value = getattr(view, name)
+            if not isinstance(value, int) or value < lowest:
+                rule = f"View.{name} must be an integer of at least {lowest}"
+                if name != "term":
+                    rule += " (log indexes start at 1)"
+                raise self._build_usage_error(rule, value)
 
     # ── in ───────────────────────────────────────────────────────────────────────────────────
 
@@ -163,8 +180,7 @@ class Adapter:
                 key = effects.TimerKey("node", 0, name)
                 out.set_timer(key, max(0, int(after)) * MILLISECOND)
             case Save(records, replace, file):
-                if not all(isinstance(record, bytes) for record in records):
-                    raise self._build_usage_error("records must be bytes", records)
+                self._check_records(records)
                 mode = effects.WriteMode.REPLACE if replace else effects.WriteMode.APPEND
                 self._last_write = out.write(file, mode, tuple(records))
                 self._files.setdefault(file, []).append(self._last_write)
@@ -172,6 +188,14 @@ class Adapter:
                 out.reply(id, Redirect(leader))
             case _:
                 raise self._build_usage_error("step() must return a list of lab effects", effect)
+
+    def _check_records(self, records: object) -> None:
+        if isinstance(records, bytes | str) or not isinstance(records, Collection):
+            rule = "Save takes a tuple of records, as in Save((data,))"
+            raise self._build_usage_error(rule, records)
+        for record in records:
+            if not isinstance(record, bytes):
+                raise self._build_usage_error("records must be bytes", record)
 
     def _send_message_or_response(self, effect: Send | Response) -> None:
         if isinstance(effect, Send):

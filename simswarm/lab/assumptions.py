@@ -7,7 +7,7 @@ Invariants:
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal, TypeVar, get_args
 
@@ -24,6 +24,7 @@ from simswarm.hunt.raft.plan import (
     PowerLoss,
     Replay,
 )
+from simswarm.lab.arguments import require_type
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 
@@ -125,7 +126,7 @@ class Clients:
     """The client workload settings. Fields that are None default to values for the node type.
 
     Raises:
-        InvalidSpec: `ops` or `commands` is invalid.
+        InvalidSpec: A field is invalid.
     """
 
     ops: Sequence[str] | None = None
@@ -142,8 +143,9 @@ class Clients:
     """
 
     def __post_init__(self) -> None:
+        require_type("repeat", self.repeat, bool | None, "True, False or None")
         if self.ops is not None:
-            if isinstance(self.ops, str):
+            if isinstance(self.ops, str) or not isinstance(self.ops, Collection):
                 raise InvalidSpec(
                     f"lab: ops must be a list such as ('read', 'write'), not {self.ops!r}"
                 )

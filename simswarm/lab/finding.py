@@ -33,6 +33,8 @@ from simswarm.report.viewer import Heading, Page, Step, build_protocol_page
 from simswarm.report.viewer.narrative import Transcript, narrate
 from simswarm.swarm.base.time import MILLISECOND
 
+OUT_OF_TIME = "the CPU time ran out"
+
 
 @dataclass(repr=False)
 class Finding:
@@ -105,8 +107,12 @@ class Finding:
     def __repr__(self) -> str:
         return "\n".join(self.lines())
 
-    def summary(self) -> Iterator[str]:
-        """Yield the lines that describe the violation and the faults that cause it."""
+    def summary(self, *, as_options: bool = False) -> Iterator[str]:
+        """Yield the lines that describe the violation and the faults that cause it.
+
+        Args:
+            as_options: If True, hints name command-line options instead of Python arguments.
+        """
         plan = self.plan
         yield f"  {self.outcome.message}"
         where = f"seed {self.seed}, run {self.run}" if self.seed >= 0 else f"run {self.run}"
@@ -118,6 +124,12 @@ class Finding:
                 yield "  depends on a real clock, set order, or randomness outside setup.random"
             return
         yield f"  {where}; {self._describe_shrinking()}"
+        if self.why_not_minimal == OUT_OF_TIME and self.seed >= 0:
+            if as_options:
+                change = f"the command with `--seeds {self.seed}..{self.seed}` and without `--cpu`"
+            else:
+                change = f"the hunt with `seeds=[{self.seed}]` and without `cpu`"
+            yield f"  to shrink it, repeat {change}"
         if self.is_recording_cut_off:
             yield "  steps not recorded because CPU time ran out; rerun this seed with no CPU limit"
         yield f"  {_describe_settings(plan, self.subject)}"
@@ -141,10 +153,14 @@ class Finding:
         ending = f"; shrinking ended early, because {reason}" if reason else ""
         return f"shrunk: {before} became {after}{ending}"
 
-    def lines(self) -> Iterator[str]:
-        """Yield the lines of the full report: summary, relevant steps and regression test."""
+    def lines(self, *, as_options: bool = False) -> Iterator[str]:
+        """Yield the lines of the full report: summary, relevant steps and regression test.
+
+        Args:
+            as_options: If True, hints name command-line options instead of Python arguments.
+        """
         yield f"{self.subject.name}: violated: {self.invariant}"
-        yield from self.summary()
+        yield from self.summary(as_options=as_options)
         if not self.is_deterministic:
             return
         if steps := self.transcript.steps:

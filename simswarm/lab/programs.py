@@ -21,6 +21,7 @@ import msgspec
 
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab import jsonlines
+from simswarm.lab.arguments import require_type
 from simswarm.lab.child import LIMITS, ChildProcess
 from simswarm.lab.vocabulary import Effect, Input, Setup, View
 from simswarm.swarm.base.errors import InvalidSpec
@@ -48,6 +49,8 @@ def program(command: str | os.PathLike[str], *arguments: str | os.PathLike[str])
     Raises:
         InvalidSpec: The executable doesn't exist, or the operating system isn't POSIX.
     """
+    for word in (command, *arguments):
+        require_type("each word of a command", word, str | os.PathLike, "a string or a path")
     words = [os.fspath(word) for word in (command, *arguments)]
     if os.name != "posix":
         raise InvalidSpec("lab: external programs require Linux or macOS; on Windows, use WSL")

@@ -169,7 +169,7 @@ class Report:
             yield from self._describe_coverage()
             yield self._suggest_more_tests(as_options=as_options)
         elif self.verdicts[VIOLATED] == 1:
-            verdict, message, *story = self.findings[0].lines()
+            verdict, message, *story = self.findings[0].lines(as_options=as_options)
             yield from (verdict, message, *self._describe_assumptions_and_warnings(), *story)
         else:
             yield f"{name}: violations in {self.verdicts[VIOLATED]} of {runs}"
@@ -177,7 +177,7 @@ class Report:
             for finding in self.findings:
                 yield ""
                 yield f"{finding.count} × {finding.kind}"
-                yield from finding.summary()
+                yield from finding.summary(as_options=as_options)
 
     def _describe_assumptions_and_warnings(self) -> Iterator[str]:
         """Yield lines about the hunt's assumptions, limits, warnings and non-fatal exceptions."""

@@ -21,7 +21,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import warnings
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Literal, NamedTuple, get_args
@@ -44,6 +44,7 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.adapter import NO_EXCEPTION, NodeBooter
+from simswarm.lab.arguments import require_type
 from simswarm.lab.assumptions import require_choice
 from simswarm.lab.clients import LabClients
 from simswarm.lab.hangs import HANGS, detect_hangs
@@ -71,6 +72,7 @@ one digit.
 """
 ONCE, KEPT, LINEARIZABLE = "exactly once", "nothing acknowledged is lost", "linearizable"
 UNSHARED = "members share no state"
+SHOWS_LEADER = "views show a leader"
 RULES_OF_VIEWS = (
     *("election safety", "log matching", "leader completeness", "state machine safety"),
     *("terms and commits never decrease", "commits need a current-term entry"),
@@ -78,7 +80,7 @@ RULES_OF_VIEWS = (
 )
 INVARIANTS = (
     *(NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED),
-    *(*LIVENESS, "views show commits", "a stable leader", *RULES_OF_VIEWS),
+    *(*LIVENESS, "views show commits", SHOWS_LEADER, "a stable leader", *RULES_OF_VIEWS),
 )
 
 
@@ -110,14 +112,25 @@ def build_node_under_test(
     """Validate the user's arguments, and combine them into a `NodeUnderTest`.
 
     Raises:
-        InvalidSpec: `promises` is invalid, or `ignore` names an unknown invariant.
+        InvalidSpec: `node` or `promises` is invalid, or `ignore` names an unknown invariant.
     """
+    if not callable(node):
+        expected = "a node class, or the result of lab.program or lab.maelstrom"
+        require_type("node", node, HostedProgram, expected)
+    require_type("ignore", ignore, Iterable, "a list of names of invariants")
     if promises not in get_args(Promises):
         raise InvalidSpec(f"lab: promises must be 'all' or 'safety', not {promises!r}")
     names = (ignore,) if isinstance(ignore, str) else tuple(ignore)
     for name in names:
         require_choice("an ignored invariant", name, INVARIANTS)
     return NodeUnderTest(node, promises, names)
+
+
+def require_plan(plan: object) -> None:
+    """Raise `InvalidSpec` if the argument `plan` is not a `Plan`."""
+    require_type(
+        "plan", plan, Plan, "a lab.Plan, such as the result of lab.read_plan(TEXT_OR_FILE)"
+    )
 
 
 def check_history(history: Sequence[Operation], clients: int, ignore: Collection[str] = ()) -> bool:
@@ -262,6 +275,7 @@ def run_plan(
         FailedPrecondition: `hash_seed` requires a subprocess, and the node can't run there.
     """
     subject = build_node_under_test(node, promises, ignore)
+    require_plan(plan)
     hash_seed = None if hash_seed is None else parse_seed(hash_seed, "hash_seed")
     run = partial(_run_trial, subject, plan, keep_trace=keep_trace)
     if hash_seed is None or hash_seed == get_current_hash_seed():
@@ -375,7 +389,16 @@ class LabTrial(Trial):
             return UNKNOWN
         if verdict == PASSED and not _has_read_after_write(self.clients.history):
             return UNCHECKED
+        if verdict == PASSED and not self._is_stalled and SHOWS_LEADER not in self._ignore:
+            self._check_views_show_leader()
         return verdict
+
+    def _check_views_show_leader(self) -> None:
+        """Check that a view has shown a leader; otherwise the rules for leaders hold vacuously."""
+        seen = self.watch.counters
+        if seen["commits"] and not seen["elections"]:
+            message = "entries were committed, but no view has ever had leads=True, "
+            raise InvariantViolated(SHOWS_LEADER, f"{message}so elections can't be checked")
 
     def _run_faults_and_recovery(self) -> str:
         plan = self.plan

@@ -26,8 +26,9 @@ from simswarm.hunt.raft.run import PASSED, UNCHECKED, Outcome
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.shrinker import BUDGET
 from simswarm.lab.adapter import NO_EXCEPTION
+from simswarm.lab.arguments import parse_cluster_sizes, require_type
 from simswarm.lab.assumptions import Assumes, Clients, with_defaults
-from simswarm.lab.finding import Finding
+from simswarm.lab.finding import OUT_OF_TIME, Finding
 from simswarm.lab.hangs import HANGS
 from simswarm.lab.hashseed import STARTUP_SECONDS
 from simswarm.lab.hosting import HostedProgram, NodeKind, NotSimulated, get_defaults
@@ -39,7 +40,7 @@ from simswarm.lab.planning import (
 )
 from simswarm.lab.recorder import MAX_STEPS, record
 from simswarm.lab.report import Report
-from simswarm.lab.run import NodeUnderTest, Promises, build_node_under_test
+from simswarm.lab.run import NodeUnderTest, Promises, build_node_under_test, require_plan
 from simswarm.lab.tracebacks import classify_exception
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.report.viewer.narrative import Transcript
@@ -159,9 +160,10 @@ def hunt(
         >>> lab.hunt(lab.adapt_raft(lab.VERSIONS["ada-corrected"]), seeds=2).held
         True
     """
-    sizes = [members] if isinstance(members, int) else list(members)
-    if not sizes or min(sizes) < 1:
+    sizes = parse_cluster_sizes("members", members)
+    if not sizes:
         raise InvalidSpec(f"lab: a cluster needs at least one member, found members={members!r}")
+    _check_hunt_controls(budget, step_budget, progress)
     options = _build_plan_options(node, max_election_timeout, assumes, clients)
     options = options._replace(members=max(sizes), profile=profile, stable_leader=stable_leader)
     runner = _PlanRunner(build_node_under_test(node, promises, ignore), progress)
@@ -182,6 +184,14 @@ def hunt(
     if not report.runs and not report.is_out_of_time:
         raise InvalidSpec(f"lab: a hunt needs at least one seed, found seeds={seeds!r}")
     return report
+
+
+def _check_hunt_controls(budget: object, step_budget: object, progress: object) -> None:
+    """Check the arguments that a hunt would otherwise first use long after it has started."""
+    require_type("budget", budget, int, "a number of runs")
+    require_type("step_budget", step_budget, int | None, "a number of steps, or None")
+    if progress is not None and not callable(progress):
+        raise InvalidSpec(f"lab: progress must be a function or None, not {progress!r:.200}")
 
 
 def _shrink_findings(
@@ -421,8 +431,12 @@ def shrink(
         A finding with the shrunk plan and its recorded steps.
 
     Raises:
-        InvalidSpec: The outcome has no violation.
+        InvalidSpec: An argument is invalid, or the outcome has no violation.
     """
+    require_plan(plan)
+    require_type("outcome", outcome, Outcome, "the result of lab.run_plan")
+    require_type("budget", budget, int, "a number of runs")
+    sizes = parse_cluster_sizes("sizes", sizes)
     if not outcome.violated:
         raise InvalidSpec(
             "lab: only a failing plan can be shrunk, but this outcome has no violation"
@@ -491,7 +505,7 @@ def _shrink_finding(
         ).violated:  # it fails while booting, which rarely needs a fault
             shrinker.best, shrinker.result = fault_free, play(restore_settings(fault_free))
     except _OutOfTime:
-        finding.why_not_minimal = "the CPU time ran out"
+        finding.why_not_minimal = OUT_OF_TIME
     small = plan if shrinker.best == plan else restore_settings(shrinker.best)
     last = _record_steps(runner, finding, small, deadline) or shrinker.result
     finding.is_deterministic = last.invariant == outcome.invariant

@@ -7,7 +7,8 @@ from collections.abc import Callable
 from simswarm.extras import needed_by
 from simswarm.hunt.raft.draw import draw_plan
 from simswarm.hunt.raft.plan import Campaign, Plan
-from simswarm.lab.assumptions import Assumes, Clients
+from simswarm.lab.arguments import parse_cluster_sizes, require_type
+from simswarm.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
 from simswarm.lab.planning import PlanOptions, apply_options, fit
 
@@ -44,14 +45,20 @@ def plans(
             and CheckQuorum for that.
         assumes: The fault model. By default, all kinds of faults are generated.
         clients: The client workload. By default, clients use all operations.
+
+    Raises:
+        InvalidSpec: An argument is invalid.
     """
+    require_type("members", members, int, "a number")
+    parse_cluster_sizes("members", members)
+    require_type("max_election_timeout", max_election_timeout, int, "a number of milliseconds")
     options = PlanOptions(
         members,
         profile,
         max_election_timeout,
         stable_leader,
-        assumes or Assumes(),
-        clients or Clients(),
+        with_defaults(assumes, Assumes()),
+        with_defaults(clients, Clients()),
     )
     return _plans_with_faults(profile, options)
 

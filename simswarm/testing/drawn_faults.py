@@ -116,7 +116,8 @@ class Faults:
             InvalidSpec: A node name, a fault kind or an event count is invalid, or none of the
                 kinds is possible on these nodes.
         """
-        if not nodes or not all(re.fullmatch(r"[mw][1-9][0-9]*", name) for name in nodes):
+        names = nodes if isinstance(nodes, Collection) else ()
+        if not names or not all(re.fullmatch(r"[mw][1-9][0-9]*", str(name)) for name in names):
             raise InvalidSpec(f"expected node names such as ['m1', 'w2'], found {nodes!r}")
         cluster = {
             role: max((int(name[1:]) for name in nodes if name[0] == role[0]), default=1)

@@ -154,6 +154,7 @@ def scenarios(
         >>> test_swarm_recovers()
     """
     managers, workers = _list_sizes("managers", managers), _list_sizes("workers", workers)
+    _check_argument_types(cluster, max_services, settle)
     _check_conflicts(cluster or {}, max_services, env, has_stack=stack is not None)
     if max_services is None:
         max_services = MAX_SERVICES if stack is None else 0
@@ -186,6 +187,18 @@ def _list_sizes(name: str, sizes: int | Sequence[int]) -> tuple[int, ...]:
     if not listed or not all(isinstance(size, int) for size in listed):
         raise InvalidSpec(f"{name}: expected a number or a list of numbers, found {sizes!r}")
     return listed
+
+
+def _check_argument_types(cluster: object, max_services: object, settle: object) -> None:
+    """Check the arguments of `scenarios` that are used before a scenario is validated."""
+    if not isinstance(cluster, Mapping | None):
+        raise InvalidSpec(f"cluster: expected a mapping of settings, found {cluster!r}")
+    if max_services is not None and (not isinstance(max_services, int) or max_services < 0):
+        raise InvalidSpec(f"max_services: expected a non-negative integer, found {max_services!r}")
+    if not isinstance(settle, str | None):
+        raise InvalidSpec(
+            f"settle: expected 'bound', None or a duration such as '2m', found {settle!r}"
+        )
 
 
 def _check_conflicts(

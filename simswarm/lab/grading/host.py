@@ -57,6 +57,8 @@ class Member:
         ]
         view = self._make_view() if self._make_view else None
         if view is not None and view != self._view:
+            if view.leads not in (True, False):
+                raise TypeError(f"View.leads must be True or False, not {view.leads!r:.200}")
             old, log = self._view.log if self._view else [], list(view.log)
             keep = len(old) if log[: len(old)] == old else 0
             self._view = view._replace(log=log)

@@ -27,6 +27,7 @@ from simswarm.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.register_commands import Command
 from simswarm.lab.adapter import NO_EXCEPTION
+from simswarm.lab.arguments import require_type
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import Defaults
 from simswarm.lab.messages import describe_message
@@ -66,6 +67,9 @@ def maelstrom(
     Raises:
         InvalidSpec: The script doesn't exist.
     """
+    for word in (script, *arguments):
+        require_type("each word of a command", word, str | os.PathLike, "a string or a path")
+    require_type("extensions", extensions, list | tuple | set, "a list of package names")
     if not Path(script).is_file():
         raise InvalidSpec(
             f"lab: {os.fspath(script)!r} is not a file; expected the path of a Python script"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from simswarm import lab
+from simswarm.lab.arguments import require_type
 
 TICK = 20
 """Milliseconds between two calls of `tick`."""
@@ -67,4 +68,5 @@ def adapt_raft(raft: type) -> type[RaftAdapter]:
     Returns:
         A node class with the same name, for `hunt` or `run_plan`.
     """
+    require_type("raft", raft, type, "a class")
     return type(raft.__name__, (RaftAdapter,), {"raft_class": raft})

@@ -175,7 +175,7 @@ def load_interactive_scenario(source: str | FilePath, settings: Settings) -> Sce
     Raises:
         ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
-    loader = _Loader(_read_document(source), NamedFiles.for_source(source), is_interactive=True)
+    loader = _Loader(read_document(source), NamedFiles.for_source(source), is_interactive=True)
     return require_valid(*loader.run(settings)).scenario
 
 
@@ -185,7 +185,7 @@ def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) 
     Raises:
         ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
-    return require_valid(*_Loader(_read_document(text), NamedFiles(folder)).run(settings)).scenario
+    return require_valid(*_Loader(read_document(text), NamedFiles(folder)).run(settings)).scenario
 
 
 def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
@@ -197,7 +197,7 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
         ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
     loading = _Loader(
-        _read_document(source), NamedFiles.for_source(source), keep_secrets=True, for_plan=True
+        read_document(source), NamedFiles.for_source(source), keep_secrets=True, for_plan=True
     )
     return require_valid(*loading.run(set)).scenario
 
@@ -225,7 +225,7 @@ def read_untrusted_scenario(
     """
     try:
         named = NamedFiles.for_source(source, confinement, search_paths)
-        loader = _Loader(_read_document(source), named)
+        loader = _Loader(read_document(source), named)
         return require_valid(*loader.run(settings))
     except ScenarioErrors as errors:
         raise ScenarioErrors(redact_unrecognized_file_errors(errors.problems)) from None
@@ -292,13 +292,14 @@ def read_scenario(
         The `Reading`, or None if the scenario's structure is invalid, and the list of problems.
     """
     try:
-        document = _read_document(source)
+        document = read_document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
     return _Loader(document, NamedFiles.for_source(source), keep_secrets=keep_secrets).run(settings)
 
 
-def _read_document(source: str | FilePath) -> Document:
+def read_document(source: str | FilePath) -> Document:
+    """Parse the YAML of a scenario, given its path or its text."""
     text, file = read_text(source)
     return Document(text, file)
 
