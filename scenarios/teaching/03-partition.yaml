@@ -17,5 +17,7 @@ expect:
   - {name: nothing committed is lost, raft: {committed_lost: 0}}
 look_for: >-
   No. The leader in the minority steps down and its clients' requests fail, while the majority elects a new
-  leader and continues. When the network heals, all managers agree again. That takes one more election,
-  because Swarm has no pre-vote and the minority returns with a higher term.
+  leader and continues. Healing causes a second outage: Swarm has no pre-vote, so the minority returns with a
+  higher term and deposes the leader. The minority's managers can't win an election, because their logs are
+  out of date, but each of their campaigns raises the term again. Several campaigns can fail, until a manager
+  from the majority campaigns with the highest term. Then all managers agree again.

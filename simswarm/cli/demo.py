@@ -53,13 +53,23 @@ def demo(
     except RunStoppedEarly as stopped:
         save_and_report_run(stopped.run, [chosen], None, {})
         raise
-    managers = 7 if scenario.cluster.managers == 5 else 5
-    next_steps = [f"  try it    simswarm run {chosen} --set cluster.managers={managers} --seed 2"]
+    next_steps = []
+    if variation := suggest_variation(shipped[chosen]):
+        next_steps.append(f"  try it    simswarm run {chosen} {' '.join(variation)}")
     others = [other for other in shipped if other != chosen]
     if others:
         next_steps.append(f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)")
     save_and_report_run(finished_run, [chosen], None, {}, predict=predict, next_steps=next_steps)
     raise typer.Exit(VERDICTS[finished_run.verdict])
+
+
+def suggest_variation(path: Path) -> tuple[str, ...]:
+    """Return options of `simswarm run` with which a demo still works, if any are known.
+
+    Many demos depend on the size of their cluster, and some incidents occur only with certain
+    seeds. So the only suggestion is another seed for a lesson.
+    """
+    return ("--seed", "2") if path.parent.name == "teaching" else ()
 
 
 def _print_scenarios(shipped: dict[str, Path]) -> None:

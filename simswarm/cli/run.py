@@ -436,15 +436,16 @@ def save_and_report_run(
         InvalidUsage: A file that `out` or `trace` requests couldn't be saved.
     """
     from simswarm.cli import show
-    from simswarm.report.story import find_lines_to_predict
+    from simswarm.report.story import arrange_for_prediction, find_lines_to_predict
 
     finished_run.command = show.format_run_command(*arguments, "--seed", finished_run.seed)
     is_complete = _save_bundle_and_trace(finished_run, out, trace, meta)
     lines = finished_run.story_lines()
-    show.print_run_story(
-        lines,
-        find_lines_to_predict(lines, finished_run.records) if predict and not state.quiet else (),
-    )
+    if predict and not state.quiet:
+        lines = arrange_for_prediction(lines, finished_run.records)
+        show.print_run_story(lines, find_lines_to_predict(lines, finished_run.records))
+    else:
+        show.print_run_story(lines)
     show.print_checks(finished_run)
     show.print_footer(finished_run, arguments, finished_run.result["bundle"])
     print_detail(*next_steps, "", wrap=False)

@@ -224,7 +224,7 @@ def print_footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None
             print_detail(f"  note  {warning}", style="yellow")
     print_detail()
     if run.scenario.look_for:
-        print_detail(f"Explanation: {' '.join(run.scenario.look_for.split())}", style="cyan")
+        print_detail(f"Explanation: {' '.join(run.scenario.explanation.split())}", style="cyan")
         print_detail()
     print_detail(f"  again     {format_run_command(*arguments, '--seed', run.seed)}", wrap=False)
     if bundle is not None:

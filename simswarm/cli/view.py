@@ -192,7 +192,9 @@ def _read_recording(bundle: Bundle) -> Recording:
             message = f"{problem}, so the stored verdicts aren't shown"
             doubt = {"name": "bundle", "verdict": "undecided", "message": message, "at": None}
             result |= {"verdict": "undecided", "expectations": [doubt], "invariants": []}
-        return Recording(load_locked(bundle.lock), result, bundle.trace(), bundle.command)
+        scenario = load_locked(bundle.lock)
+        origin = replace(scenario.origin, is_changed=bool(bundle.meta.get("changed")))
+        return Recording(scenario.with_origin(origin), result, bundle.trace(), bundle.command)
 
 
 def _read_with_full_trace(bundle: Bundle) -> Recording:

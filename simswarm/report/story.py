@@ -20,9 +20,9 @@ import re
 from bisect import bisect_right, insort
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
-from itertools import pairwise
+from itertools import groupby, pairwise
 from operator import attrgetter
 
 from simswarm.report.ending_story import EndingNarrator
@@ -76,6 +76,8 @@ class Line:
     """A spoiler-free version of `text`, shown when the reader is asked to predict what happens
     next.
     """
+    outcome_at: Instant = 0
+    """The time at which the outcome that `without_outcome` omits became known."""
     digits: int = 1
     """The number of decimal places with which the time is shown."""
 
@@ -321,6 +323,7 @@ class Story:
             self._no_leader_line.text = self._describe_no_leader(
                 " from here on", "nothing can be scheduled"
             )
+            self._no_leader_line.outcome_at = self._last_record_at
         if self._raft_alone:
             for line in self.lines:
                 line.digits = 3
@@ -488,6 +491,7 @@ class Story:
                 if self._leader_without_quorum is not None:
                     how_long += f", plus the time that {self._leader_without_quorum} had no quorum"
                 self._no_leader_line.text = self._describe_no_leader(how_long)
+                self._no_leader_line.outcome_at = record.t
                 self._no_leader_line = None
             self._leader_without_quorum = None
             again = " again" if node in self._leaders else ""
@@ -683,16 +687,33 @@ class Story:
         )
 
 
+def arrange_for_prediction(lines: Sequence[Line], records: Iterable[TraceRecord]) -> list[Line]:
+    """Return the story for prediction mode.
+
+    An alarm follows the other lines of its instant, and omits an outcome that a later scenario
+    event may have influenced.
+    """
+    events = [record.t for record in records if record.kind == "event"]
+    arranged = []
+    for _, simultaneous in groupby(lines, attrgetter("time")):
+        for line in sorted(simultaneous, key=attrgetter("alarm")):
+            is_spoiler = any(line.t < event <= line.outcome_at for event in events)
+            arranged.append(replace(line, text=line.without_outcome) if is_spoiler else line)
+    return arranged
+
+
 def find_lines_to_predict(lines: Sequence[Line], records: Iterable[TraceRecord]) -> list[int]:
     """Return the indexes of the story lines that the user is asked to guess in prediction mode.
 
-    These are the alarms, and the first consequence of each scenario event.
+    These are the alarms, and the first consequence of each scenario event. Other than for an alarm,
+    there is no pause between lines that show the same time.
     """
     events = [record.t for record in records if record.kind == "event"]
     indexes, asked = [], 0
     for index, (before, line) in enumerate(pairwise(lines), 1):
         happened = bisect_right(events, before.t)
-        is_consequence = line.t > before.t and bisect_right(events, line.t) == happened
+        is_later = line.t > before.t and line.time != before.time
+        is_consequence = is_later and bisect_right(events, line.t) == happened
         if line.alarm or (is_consequence and happened > asked):
             indexes.append(index)
             asked = happened

@@ -30,7 +30,7 @@ class CountChange:
     before: int
     after: int
     stopped: int
-    """How many of the `after` tasks had stopped without the managers' knowledge."""
+    """The number of `after` tasks that had stopped without the managers' knowledge."""
 
 
 class RunningCount:

@@ -131,7 +131,7 @@ class EventExecutor:
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
-        self.first_fault_at: Instant | None = None
+        self.fault_times: list[Instant] = []
         self.failures: dict[int, str] = {}
         """Events that did nothing or whose command failed, without `may_fail`: event number → the
         first reason. A served swarm reports these at once; verdicts use `log`."""
@@ -148,8 +148,7 @@ class EventExecutor:
         self._firings[number] = self._firings.get(number, 0) + 1
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
-            if self.first_fault_at is None:
-                self.first_fault_at = self._world.t
+            self.fault_times.append(self._world.t)
         done = self._dispatch_action(event, event.action)
         self._instant_faults.check_after(event, self._world.t)
         # A crash has an effect even if the node is restarted at once.

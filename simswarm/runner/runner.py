@@ -87,7 +87,7 @@ from simswarm.runner.simulation import Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.lost_quorum import format_lost_quorum_notes
 from simswarm.runner.state.readiness import describe_missed_join
-from simswarm.runner.state.shortages import format_shortage_notes
+from simswarm.runner.state.shortages import format_shortage_notes, format_unfinished_update_notes
 from simswarm.runner.state.stalled_store import format_stall_notes
 from simswarm.runner.state.unbound_tasks import format_unbound_task_notes
 from simswarm.runner.waiting import (
@@ -738,19 +738,15 @@ class ScenarioRunner:
             inferred, reached = self.simulation.inferred, self.get_usage().reached
             if hidden := describe_hidden_inference(self.scenario, inferred, reached):
                 warnings.append(hidden)
-        first_fault_at = self.simulation.actions.first_fault_at
-        warnings += self.simulation.expectations.describe_early_passes(first_fault_at)
+        fault_times = self.simulation.actions.fault_times
+        warnings += self.simulation.expectations.describe_early_passes(fault_times)
         warnings += format_unlimited_failure_notes(self.simulation.expectations.checkers)
         warnings += self.simulation.actions.describe_active_faults()
         warnings += self.simulation.view.split_brain.list_notes()
         warnings += format_lost_quorum_notes(self.simulation.view)
         warnings += format_stall_notes(self.world.trace)
         warnings += format_leak_notes(self.world)
-        warnings += [
-            f"the rollback of {facts.name} hadn't finished at the end"
-            for facts in services
-            if facts.update_outcome == "rollback_started"
-        ]
+        warnings += format_unfinished_update_notes(self.simulation.view)
         warnings += format_unbound_task_notes(self.simulation.view.truth)
         return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 

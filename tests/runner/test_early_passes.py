@@ -70,3 +70,15 @@ def test_a_state_that_a_fault_ends_permanently_does_not_pass(condition, verdict)
         "until: 12s\n"
     )
     assert run.verdict == verdict
+
+
+def test_a_count_that_is_already_true_at_a_later_fault_gets_a_note_too():
+    run = simswarm.run("""\
+simswarm: 1
+cluster: {managers: 1, workers: 2}
+stack: {services: {web: {image: nginx, deploy: {replicas: 3}}}}
+begin: converged
+events: [{at: 1s, crash: w1}, {id: second, at: 2s, crash: w2}]
+expect: [running: {service: web, at_least: 3, after: second, within: 5s}]
+""")
+    assert any("already true" in note for note in run.result["warnings"])

@@ -289,7 +289,9 @@ def test_no_election_is_needed_where_a_leader_continues(stage):
     stage.view.event_times.fire("crash", stage.view.now)
     stage.look()
     assert checker.verdict is None
-    assert stage.end(60).message == "no election was needed after 20.0 s; m1 is the leader"
+    assert (
+        stage.end(60).message == "no election was needed from 20.0 s to 45.0 s; m1 was the leader"
+    )
 
 
 def test_a_leader_without_a_quorum_does_not_count_as_a_leader(stage):
@@ -299,7 +301,9 @@ def test_a_leader_without_a_quorum_does_not_count_as_a_leader(stage):
     stage.view.event_times.fire("crash", stage.view.now)
     stage.world.cut = ("m1",)
     stage.look()
-    assert stage.end(60).verdict == "fail"
+    outcome = stage.end(60)
+    assert outcome.verdict == "fail"
+    assert outcome.message == "no leader within 25 s; at 45.0 s, m1 still led, but without a quorum"
 
 
 def test_running_over_a_window_reports_the_minimum_its_time_and_duration(stage):

@@ -38,3 +38,21 @@ until: 1s
 """)
 
     assert [result.cause for result in run.expectations] == ["too high", "too low"]
+
+
+def test_an_update_that_waits_for_a_node_gets_a_note():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 0, node: {cpus: 1}}
+stack:
+  services:
+    web:
+      image: web:1
+      deploy: {update_config: {order: start-first}, resources: {reservations: {cpus: "1"}}}
+events: [{at: 1s, update: {service: web, image: "web:2"}}]
+until: 10s
+""")
+
+    note = "the update of web hadn't finished at the end: web.1 is pending (no suitable node"
+    assert any(warning.startswith(note) for warning in run.result["warnings"])

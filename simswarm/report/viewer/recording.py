@@ -61,7 +61,7 @@ class Recording:
             command=self.command,
             not_modelled=model.get("not_modelled", ()),
             question=scenario.question,
-            look_for=scenario.look_for,
+            look_for=scenario.explanation,
             checks=checks,
             notes=[*traffic, *result.get("warnings", ())],
             assumptions=model.get("assumptions", ()),

@@ -104,13 +104,13 @@ class RunDataBuilder:
 def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:
     """Name each failed `docker` command in full, and only once if it has failed immediately.
 
-    The story has the lines `docker ARGUMENTS` and `ARGUMENTS: ERROR` for such a command.
+    The story has the lines `docker ARGUMENTS` and `ARGUMENTS failed: ERROR` for such a command.
     """
     joined: list[Line] = []
     commands: dict[str, Line] = {}
     for line in lines:
         text = f"docker {line.text}"
-        prefixes = (text[: colon.start()] for colon in re.finditer(": ", text))
+        prefixes = (text[: found.start()] for found in re.finditer(" failed: ", text))
         command = next((commands[prefix] for prefix in prefixes if prefix in commands), None)
         if command is None:
             commands[line.text] = line

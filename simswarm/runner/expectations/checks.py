@@ -267,6 +267,8 @@ class LeaderElectedChecker(EventuallyChecker):
     """The reason why the leader that needed no successor at the deadline may have needed one."""
     _degraded_leader: tuple[str, int] | None = None
     """That leader, if its quorum depended on degraded links, and the event count at the time."""
+    _leader_at_deadline = ""
+    """The manager that led, with or without a quorum, when no election was won by the deadline."""
 
     def _list_elections(self) -> list[LeaderChange]:
         return [] if self.start is None else self.view.truth.list_leader_changes_since(self.start)
@@ -308,14 +310,31 @@ class LeaderElectedChecker(EventuallyChecker):
     def outcome(self) -> ExpectationResult:
         """Return the result, and mention the first election that didn't count."""
         outcome = super().outcome()
+        return replace(outcome, message=outcome.message + self._describe_brief_election())
+
+    def _describe_brief_election(self) -> str:
+        """Return a suffix for the message if the first election didn't count."""
         first = next(iter(self._list_elections()), None)
         if first is None or not _is_brief(first) or self.is_overruled:
-            return outcome
-        remark = (
-            f"{first.leader} won term {first.term} at {seconds(first.at)}, "
+            return ""
+        return (
+            f"; {first.leader} won term {first.term} at {seconds(first.at)}, "
             f"but stepped down after {(first.led_for or 0) / MILLISECOND:.1f} ms"
         )
-        return replace(outcome, message=f"{outcome.message}; {remark}")
+
+    def final_outcome(self) -> ExpectationResult:
+        """Return the result, with the end of the window and the manager that led at that time."""
+        outcome, leader = self.outcome(), self._leader_at_deadline
+        if not leader or self.at is None or self.is_overruled:
+            return outcome
+        end = seconds(self.at if self.deadline is None else self.deadline)
+        if outcome.verdict == "pass":
+            window = f"from {seconds(self.start or 0)} to {end}"
+            message = f"no election was needed {window}; {leader} was the leader"
+            return replace(outcome, message=message + self._describe_brief_election())
+        return _add_values_to_failure(
+            outcome, f"at {end}, {leader} still led, but without a quorum"
+        )
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Find the first election whose winner hasn't stepped down at once."""
@@ -348,6 +367,7 @@ class LeaderElectedChecker(EventuallyChecker):
     def on_deadline_missed(self, now: Instant) -> None:
         """Pass if no election was needed."""
         view, leader = self.view, self.view.truth.leader
+        self._leader_at_deadline = leader
         if not view.has_working_leader():
             super().on_deadline_missed(now)
             return

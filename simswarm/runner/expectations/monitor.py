@@ -114,9 +114,9 @@ class ExpectationMonitor:
             self._report_verdict(checker)
         return [checker.outcome() for checker in self.checkers]
 
-    def describe_early_passes(self, first_fault_at: Instant | None) -> list[str]:
+    def describe_early_passes(self, fault_times: Sequence[Instant]) -> list[str]:
         """Return a note for each expectation that passed before a fault could affect it."""
-        if first_fault_at is None:
+        if not fault_times:
             return []
         results = [
             checker.outcome()
@@ -127,7 +127,7 @@ class ExpectationMonitor:
             f"line {result.line}: '{result.name}' passed before the first fault; to check the "
             "recovery, give the fault an `id`, and add `after: ID` to the expectation"
             for result in results
-            if result.verdict == "pass" and result.at is not None and result.at < first_fault_at
+            if result.verdict == "pass" and result.at is not None and result.at < fault_times[0]
         ]
         return notes + [
             f"line {checker.expectation.line}: '{checker.name}' was already true when its check "
@@ -136,7 +136,7 @@ class ExpectationMonitor:
             if isinstance(checker, ReachesBoundsChecker)
             and checker.check.seen_by == "managers"
             and checker.measured == 0
-            and checker.start == first_fault_at
+            and checker.start in fault_times
         ]
 
     def _decide_verdict(self, checker: ExpectationChecker, end: Instant) -> None:

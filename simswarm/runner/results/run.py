@@ -309,6 +309,8 @@ class Run:
         refuse_overwriting_inputs(path, inputs=self.scenario.origin.input_files)
         if self.scenario.hunt is not None:
             meta["hunt"] = True
+        if self.scenario.origin.is_changed:
+            meta["changed"] = True
         if self.command:
             meta["command"] = self.command
         python = ".".join(str(part) for part in sys.version_info[:3])

@@ -33,6 +33,23 @@ def format_shortage_notes(view: ClusterView, trace: Iterable[TraceRecord]) -> li
     return notes
 
 
+def format_unfinished_update_notes(view: ClusterView) -> list[str]:
+    """Return a note for each rollback in progress, and each update that waits for a node."""
+    notes = []
+    for name, service in sorted(view.committed.services_by_name.items()):
+        is_rollback = service.update_outcome == "rollback_started"
+        unplaced = [
+            f": {_format_name(view, service, task)} {_describe_state(view, task, {})}"
+            for task in service.tasks.values()
+            if task.status.state is TaskState.PENDING and task.status.error
+            if task.desired_state <= TaskState.RUNNING
+        ]
+        if is_rollback or (service.updating and unplaced):
+            kind = "rollback" if is_rollback else "update"
+            notes.append(f"the {kind} of {name} hadn't finished at the end{''.join(unplaced[:1])}")
+    return notes
+
+
 def find_shortages(view: ClusterView, trace: Iterable[TraceRecord]) -> dict[str, tuple[str, str]]:
     """Return service name → (task count summary, reason), for services with too few tasks."""
     services = sorted(view.committed.services_by_name.items())

@@ -197,6 +197,13 @@ class Scenario(SourceLocatedModel):
         return tuple(service for stack in self.stack for service in stack.services)
 
     @property
+    def explanation(self) -> str:
+        """The text of `look_for`, with a caveat if options have changed the scenario."""
+        if self.look_for and self._origin.is_changed:
+            return f"(written for the unchanged scenario; this run may differ) {self.look_for}"
+        return self.look_for
+
+    @property
     def all_stacks(self) -> tuple[Stack, ...]:
         """The initial stacks, followed by the stacks that events refer to."""
         later = (getattr(event.action, "stack", None) for event in self.events)

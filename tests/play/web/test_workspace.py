@@ -150,4 +150,4 @@ def test_a_lesson_starts_at_real_time_although_the_clock_was_paused():
 def test_the_story_names_a_failed_command_once_and_in_full(server):
     server.run("docker swarm init; sleep 1; docker service rm nothing")
     (line,) = [text for _, text, *_ in server.call("poll")["run"]["story"] if "nothing" in text]
-    assert line.startswith("docker --host node1 service rm nothing: ")
+    assert line.startswith("docker --host node1 service rm nothing failed: ")
