@@ -146,7 +146,8 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     if counterexample.reached_limit == "time":
         outcome = "not tested for necessity"
     put(
-        f"{counterexample.original_count} faults and events initially, "
+        f"{plural(counterexample.original_count, 'fault or event', 'faults and events')} "
+        "initially, "
         f"{len(counterexample.faults)} left after "
         f"{plural(counterexample.runs, 'more run')}, {outcome}",
         *list_caveats(counterexample),

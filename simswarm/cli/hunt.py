@@ -250,6 +250,7 @@ def _build_swarm_target(
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.shipped import find_scenario
+    from simswarm.swarm.base.time import format_duration
 
     scenario = load_scenario(find_scenario(file), settings, runnable=True)
     if scenario.hunt is not None:
@@ -258,6 +259,11 @@ def _build_swarm_target(
     print_file_warnings(scenario.origin.file_warnings)
     check_outputs({}, out)
     window = _parse_window(between)
+    if window is not None and scenario.until is not None and window[1] > scenario.until:
+        raise InvalidUsage(
+            f"--between {between}: {file} ends at {format_duration(scenario.until)}, so later "
+            "faults wouldn't happen; choose an earlier window, or extend the run with --set until=…"
+        )
     can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
     return SwarmTarget(format_locked_scenario(scenario), profile, keep_quorum, window), can_recover
 

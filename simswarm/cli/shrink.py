@@ -80,7 +80,8 @@ def shrink(
     for line in format_necessity(counterexample):
         print_status(line)
     print_status(
-        f"{counterexample.original_count} faults and events initially, "
+        f"{plural(counterexample.original_count, 'fault or event', 'faults and events')} "
+        "initially, "
         f"{len(counterexample.faults)} left, {plural(counterexample.runs, 'run')}"
     )
     for caveat in list_caveats(counterexample):

@@ -125,7 +125,7 @@ class _ServiceState:
 
 
 class _TaskUndo(NamedTuple):
-    """What the narrator knew about a task before the change at Raft index `log_index`."""
+    """The recorded state of a task before the change at Raft index `log_index`."""
 
     log_index: int
     service: _ServiceState
@@ -135,7 +135,7 @@ class _TaskUndo(NamedTuple):
 
 
 class _ServiceUndo(NamedTuple):
-    """What the narrator knew about a service before the change at Raft index `log_index`."""
+    """The recorded state of a service before the change at Raft index `log_index`."""
 
     log_index: int
     service: _ServiceState

@@ -290,6 +290,7 @@ def test_all_mutants_are_listed(capsys):
         ["leader-crash", "--between", "2m..20s"],
         ["leader-crash", "--profile", "gentle"],
         ["--between", "20s..2m"],
+        ["leader-crash", "--set", "until=90s", "--between", "2m..5m"],
         ["--no-quorum"],
         ["--scheduler", "tcp://127.0.0.1:1"],
         ["--profile", "gentle"],

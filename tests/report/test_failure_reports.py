@@ -76,9 +76,9 @@ def test_a_service_is_not_called_down_while_its_container_serves(change, cause):
     ]
     assert Story().tell([SWARM_UP, *records])[-1].text.endswith(f"fail: {cause} (refused)")
     rows = [
-        {"t": one.t / SECOND, "node": one.node, "kind": one.kind}
-        | dict(zip(one.names, one.values, strict=True))
-        for one in records
+        {"t": record.t / SECOND, "node": record.node, "kind": record.kind}
+        | dict(zip(record.names, record.values, strict=True))
+        for record in records
     ]
     assert explain_request(rows, 1)[0].endswith(f"because {cause}")
 

@@ -123,3 +123,25 @@ def test_a_service_without_a_volume_passes_only_if_it_has_no_state():
 @pytest.mark.parametrize(("node", "verdict"), [("w1", "pass"), ("w2", "fail")])
 def test_a_first_task_needs_the_data_from_before_the_scenario(node, verdict):
     assert judged("", existing=f"pg: {node}", where=PINNED).verdict == verdict
+
+
+def test_a_run_that_ends_with_a_successor_beside_an_isolated_writer_is_undecided():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    db:
+      image: redis:7
+      volumes: ["data:/data"]
+      deploy: {placement: {constraints: [node.hostname == w1]}}
+  volumes: {data: {}}
+events: [{at: 1s, partition: [[w1]]}]
+expect: [data_kept: {service: db}]
+until: 40s
+""")
+
+    [result] = run.expectations
+    assert result.verdict == "undecided"
+    assert "the old task still ran on w1" in result.message

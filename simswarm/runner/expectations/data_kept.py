@@ -226,8 +226,16 @@ class DataKeptChecker(AlwaysChecker):
             return ""
         wanted = self._find_desired_tasks(service)
         for slot, writer in self._writers.items():
-            is_absent = writer.task in self._absent and writer.task not in self._running
-            if not is_absent or not any(storage.node for storage in writer.storage):
+            if not any(storage.node for storage in writer.storage):
+                continue
+            if writer.task in self._running:
+                if slot in wanted and wanted[slot].id != writer.task:
+                    return (
+                        f"the run ended before a new task of {slot} started, while the old task "
+                        f"still ran on {writer.node}"
+                    )
+                continue
+            if writer.task not in self._absent:
                 continue
             description = f"{slot} has no new task: its data is on {writer.node}"
             # a global service has no task for a node that is down
