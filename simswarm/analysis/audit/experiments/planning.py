@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from simswarm.analysis.audit.experiments.kinds import (
     Crash,
@@ -16,12 +16,15 @@ from simswarm.analysis.audit.experiments.kinds import (
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_in_failover,
 )
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import label
+from simswarm.swarm.manager.scheduler.spread import parse_preference_levels
+from simswarm.swarm.model.constraints import get_label_value
 from simswarm.swarm.model.specs import Resources, RestartCondition
 
 SLOW_START: Duration = 30 * SECOND
@@ -180,7 +183,20 @@ def _list_domain_crashes(setup: Setup) -> Iterator[Crash]:
             for name, profile in setup.profiles.items()
             if profile.is_replicated
             and 1 < profile.tasks <= len(set(nodes) & set(profile.nodes))
-            and not profile.spec.task.placement.preferences
+            and not _is_spread_beyond(setup, profile, nodes)
         )
         if colocated:
             yield Crash(nodes, domain, colocated)
+
+
+def _is_spread_beyond(setup: Setup, profile: Profile, domain: Collection[str]) -> bool:
+    """Return True if a service's preferences always put a task on a node outside the domain."""
+    levels = parse_preference_levels(profile.spec.task.placement.preferences)
+    groups = {
+        node.name: tuple(get_label_value(subject, key, node) for subject, key in levels)
+        for node in build_scheduler_nodes(setup.audit_input.scenario.cluster)
+        if node.name in profile.nodes
+    }
+    inside = {group for name, group in groups.items() if name in domain}
+    # The scheduler uses as many groups as it can.
+    return len(inside) < min(profile.tasks, len(set(groups.values())))

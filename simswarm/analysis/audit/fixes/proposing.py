@@ -89,7 +89,7 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
         case "managers", Crash(domain=Domain(kind=kind)):
             return (
                 f"spread three or five managers over three {kind}s, with no majority in any one; "
-                f"two {kind}s can't keep a quorum, so a third {kind} is needed"
+                f"two {kind}s can't keep a quorum, so a manager in a third {kind} is needed"
                 f"{_warn_of_unpinning(setup)}"
             )
         case "managers", _:

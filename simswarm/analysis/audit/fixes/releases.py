@@ -59,7 +59,8 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
         if profile.is_bound_to_node_address or storage.has_data_mount or storage.is_store:
             return Proposal("the old task must stop before the new one starts", is_limitation=True)
         condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
-        return Proposal(f"a health check and order: start-first, {condition}")
+        check = "" if profile.has_health_check else "a health check and "
+        return Proposal(f"{check}order: start-first, {condition}")
     return Proposal('none found; the guide "Deploy without losing a request" has other causes')
 
 

@@ -103,6 +103,17 @@ def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, e
     assert entry.fix.holds if has_fix else entry.advice
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("descriptor", ["node.label.zone", "node.labels.az"])
+def test_a_preference_that_spreads_nothing_does_not_hide_a_single_zone(tmp_path, descriptor):
+    service = worker(placement={"preferences": [{"spread": descriptor}]})
+    cluster = {"managers": 3, "workers": 3, "zones": ["a", "b", "c"]}
+
+    report = audited(tmp_path, {"app": service}, audit={"one_shot": []}, cluster=cluster)
+
+    assert found(report) == {("blip", "single-zone", "app")}
+
+
 def test_assumed_nodes_always_have_enough_capacity(tmp_path):
     service = worker(replicas=4, resources={"reservations": {"memory": "30g"}})
     assert audited(tmp_path, {"app": service}).entries == ()
