@@ -23,3 +23,18 @@ until: 5s
 """)
 
     assert [result.verdict for result in run.expectations] == verdicts
+
+
+def test_managers_that_boot_without_their_state_leave_the_log_unchecked():
+    run = simswarm.run("""\
+simswarm: 1
+cluster: {managers: 3, workers: 0}
+x-mutant: D12
+events: [{at: 5s, docker: network create -d overlay n1}, {at: 10s, crash: managers, for: 5s}]
+expect: [raft: {committed_lost: 0}]
+until: 60s
+""")
+
+    [result] = run.expectations
+    assert result.verdict == "undecided"
+    assert "can't be checked, because no manager runs there" in result.message

@@ -444,7 +444,7 @@ class RaftStabilityChecker(AlwaysChecker):
     """Checks that leader changes and lost committed entries don't exceed their limits."""
 
     _lost_before = _lost = 0
-    _unrecoverable = ""
+    _doubt = ""
 
     def evaluate(self, now: Instant) -> None:
         """Count the committed entries that were lost in the window."""
@@ -452,13 +452,23 @@ class RaftStabilityChecker(AlwaysChecker):
         if not self.has_evaluated:
             self.has_evaluated, self._lost_before = True, lost
         self._lost = max(self._lost, lost - self._lost_before)
-        self._unrecoverable = self.view.explain_unrecoverable()
+        self._doubt = self._explain_unverified_log()
+
+    def _explain_unverified_log(self) -> str:
+        """Return the reason why a quorum may no longer have the committed entries, or ""."""
+        view = self.view
+        if unrecoverable := view.explain_unrecoverable():
+            return f"{unrecoverable}, so a loss would only show after --force-new-cluster"
+        idle = view.find_members_without_manager()
+        if idle and 2 * len(idle) >= len(view.members):
+            return f"the logs of {', '.join(idle)} can't be checked, because no manager runs there"
+        return ""
 
     def explain_doubtful_pass(self) -> str:
-        """Return a reason if the only copies of some entries may have been on the lost disks."""
-        if self.check.committed_lost is None or not self._unrecoverable:
-            return super().explain_doubtful_pass()
-        return f"{self._unrecoverable}, so a loss would only show after --force-new-cluster"
+        """Return a reason if the only copies of some entries may be gone without a trace."""
+        if self.check.committed_lost is not None and self._doubt:
+            return self._doubt
+        return super().explain_doubtful_pass()
 
     def _count_against_limits(self) -> list[tuple[int, int, str]]:
         """Return the count, the maximum and a description for each configured limit."""

@@ -327,6 +327,15 @@ class ClusterView:
             return ""
         return f"not recoverable: the disks of {', '.join(gone)} are lost or damaged"
 
+    def find_members_without_manager(self) -> list[str]:
+        """Return the Raft members whose simulated daemon is up, but runs no manager."""
+        hosts = {name: self._world.hosts.get(name) for name in self.members}
+        return [
+            name
+            for name, host in hosts.items()
+            if isinstance(host, Host) and isinstance(host.node, Node) and host.node.manager is None
+        ]
+
     def reaches_quorum(self, name: str) -> bool:
         """Return True if a manager is up and can talk to a quorum."""
         return self._has_quorum_over(name, self._delivers_messages)
