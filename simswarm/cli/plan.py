@@ -95,10 +95,10 @@ def plan(
 
     Shows which tasks restart and in what order, how long the update takes, and the lowest number of
     available replicas. OLD and NEW may each list several files, which are merged:
-    base.yml,production.yml. External networks, secrets and configs are assumed to exist.
+    base.yml,production.yml. External networks, secrets and configs are assumed to exist. Take OLD
+    from a full checkout, such as a Git worktree, so that it reads its own config files.
 
     Example:
-        git worktree add --detach ../base origin/main
         simswarm plan ../base/stack.yml stack.yml --prune
     """
     from simswarm.analysis.plan.stack_plan import plan_change

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.audit.checks import replication
-from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
 from simswarm.analysis.audit.fixes.pins import propose_data_fix
 from simswarm.analysis.audit.output.override_file import format_override_file
@@ -65,11 +64,6 @@ def test_a_moved_mount_is_not_blamed_on_the_settings(tmp_path):
 def test_a_storage_setting_outside_the_mounts_is_not_checked(tmp_path, keys, is_unchecked):
     setup = set_up(tmp_path, {"web": APP | keys})
     assert bool(list(describe_unmounted_paths(setup))) == is_unchecked
-
-
-def test_capacity_is_not_advised_against_a_port_conflict(tmp_path):
-    profile = set_up(tmp_path, {"web": APP | HOST_PORT}).profiles["web"]
-    assert advise_on_stuck_update(profile) == "use order: stop-first"
 
 
 @pytest.mark.slow

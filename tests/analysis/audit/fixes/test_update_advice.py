@@ -44,9 +44,9 @@ def test_a_delay_is_proposed_only_without_a_health_check_or_rollback(tmp_path, s
 
 @pytest.mark.parametrize(
     ("service", "mode", "helps"),
-    [(EDGE, "global", False), (EDGE, "replicated", True), (WEB, "global", True)],
+    [(EDGE, "global", False), (EDGE, "replicated", False), (WEB, "global", True)],
 )
-def test_capacity_is_not_advised_for_a_global_host_port(tmp_path, service, mode, helps):
+def test_capacity_is_not_advised_for_a_host_port(tmp_path, service, mode, helps):
     proposal = propose(tmp_path, service | {"deploy": {"mode": mode}}, "update-stuck", "outage")
     assert ("capacity" in proposal.description) is helps
 
