@@ -251,6 +251,9 @@ def _runs_server(image: KnownImage, container: ContainerSpec) -> bool:
 def _list_data_paths(image: KnownImage, container: ContainerSpec) -> list[str]:
     """Return the image's data directories, as moved by the container's variables and flags."""
     paths = dict(enumerate(image.data))
+    if image.data and image.data_without_flag and _replaces_default_flags(image, container):
+        working_directory = container.options.directory or image.data[0]
+        paths[0] = posixpath.join(working_directory, image.data_without_flag)
     for flag, path in image.data_by_flag:
         if flag in _join_command(container).split():
             paths[0] = path
@@ -263,6 +266,16 @@ def _list_data_paths(image: KnownImage, container: ContainerSpec) -> list[str]:
         if values := re.findall(pattern, _join_command(container)):
             paths[0] = values[-1]
     return [path for value in paths.values() for path in value.split(",")]
+
+
+def _replaces_default_flags(image: KnownImage, container: ContainerSpec) -> bool:
+    """Return True if the server gets its flags from the service instead of the image's `CMD`."""
+    if not container.command:
+        return bool(container.args)
+    # An entrypoint that doesn't name the server is a script, which may pass any flags.
+    return any(
+        posixpath.basename(word) in image.server for word in _join_command(container).split()
+    )
 
 
 def _has_variable_directory(image: KnownImage, container: ContainerSpec) -> bool:

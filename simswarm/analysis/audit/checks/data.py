@@ -56,10 +56,13 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
     if is_deploy and (weakness := _check_shared_directory(context, profile)):
         yield weakness
     elif is_deploy and effect.peak_tasks > profile.tasks == 1 and _may_share_files(profile):
+        cause = "with start-first, the new task starts while the old one still writes"
+        if _has_only_local_data(profile) and len(profile.nodes) > 1:
+            cause += "; the damage needs both on one node, which nothing prevents"
         yield Weakness(
             "two-writers",
             f"a deploy runs two tasks of {name} at once, which can damage its data",
-            "with start-first, the new task starts while the old one still writes",
+            cause,
             UPDATE_KEY,
             expectation={"always": f"services['{name}'].healthy <= 1"},
         )
@@ -67,10 +70,13 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
 
 def _may_share_files(profile: Profile) -> bool:
     """Return True if two tasks of a service can open files that only one of them may use."""
-    directories = profile.storage.data.persistent
-    is_local = bool(directories) and all(entry.location.scope == "node" for entry in directories)
-    is_separated = is_local and get_max_tasks_per_node(profile.spec) == 1
+    is_separated = _has_only_local_data(profile) and get_max_tasks_per_node(profile.spec) == 1
     return profile.storage.is_exclusive and not is_separated
+
+
+def _has_only_local_data(profile: Profile) -> bool:
+    directories = profile.storage.data.persistent
+    return bool(directories) and all(entry.location.scope == "node" for entry in directories)
 
 
 def _report_missing_volume(profile: Profile) -> Weakness:

@@ -6,6 +6,7 @@ database that may move, is found by the other experiments in both versions.
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
@@ -210,7 +211,27 @@ def find_all_data_risks(change: Change) -> list[DataRisk]:
     if has_verdict or _find_abandoned_directory(change):
         # A vaguer doubt would repeat the reason, and remain after the finding is accepted.
         general = [risk for risk in general if isinstance(risk, Caveat)]
-    return [*specific, *general, *check_added_tasks(change)]
+    return [*specific, *general, *check_added_tasks(change), *_check_mount_targets(change)]
+
+
+def _check_mount_targets(change: Change) -> Iterator[Caveat]:
+    """Yield a caveat for each data mount with a new target, unless another check reports it."""
+    reported = _find_abandoned_directory(change), find_moved_mount(change)
+    mounts = change.after.spec.task.container.mounts
+    for directory in change.before.storage.data.persistent:
+        old = directory.location.mount
+        if old is None or directory in reported or directory.content == "logs":
+            continue
+        targets = [
+            posixpath.normpath(new.target)
+            for new in mounts
+            if (new.kind, new.source) == (old.kind, old.source)
+        ]
+        if targets and posixpath.normpath(old.target) not in targets:
+            yield Caveat(
+                f"{change.after.name} finds its data in the {directory.location.kind} "
+                f"{directory.location.name}, whose mount moves from {old.target} to {targets[0]}"
+            )
 
 
 def describe_data_doubts(transition: Transition) -> Iterator[str]:

@@ -146,9 +146,13 @@ def _check_prometheus(change: Change) -> Iterator[DataRisk]:
     old, new = _join_command(change.before), _join_command(change.after)
     if _parse_retention(new) < _parse_retention(old):
         yield Caveat(f"{change.after.name} may delete the samples beyond its shorter retention")
-    # The image's command sets the path. Without that flag, Prometheus uses a subdirectory.
+    # Known directories are compared elsewhere, but a relative path or a script's is unknown.
+    are_paths_known = any(directory.is_exact for directory in change.kept_directories)
     had_path, has_path = (not text or "storage.tsdb.path" in text for text in (old, new))
-    if had_path != has_path:
+    has_script = any(
+        profile.spec.task.container.command for profile in (change.before, change.after)
+    )
+    if had_path != has_path and (has_script or not are_paths_known):
         yield Doubt("only one version sets --storage.tsdb.path, as the image's own command does")
 
 

@@ -15,6 +15,7 @@ from simswarm.swarm.model.constraints import satisfies
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 
 NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
+NO_NODE_SATISFIES = "no node of the cluster satisfies"
 ROOM_TAKEN = "other tasks can take its room first"
 
 
@@ -77,7 +78,7 @@ def _name_unmet_constraints(context: Context, profile: Profile) -> str:
         for constraint in profile.spec.task.placement.constraints
         if not any(satisfies((constraint,), node) for node in nodes)
     ]
-    return f"no node of the cluster satisfies {' or '.join(unmet)}" if unmet else NO_ELIGIBLE_NODE
+    return f"{NO_NODE_SATISFIES} {' or '.join(unmet)}" if unmet else NO_ELIGIBLE_NODE
 
 
 def check_slow_release(

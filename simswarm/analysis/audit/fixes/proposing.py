@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -13,7 +14,7 @@ from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
-from simswarm.analysis.audit.checks.startup import ROOM_TAKEN
+from simswarm.analysis.audit.checks.startup import NO_NODE_SATISFIES, ROOM_TAKEN
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -41,6 +42,7 @@ from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.folders import Folders
 
+_REQUIRED_LABEL = re.compile(r"\.labels\.[^\s']+\s*==")
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
 _ADVICE = {
     "untagged-image": "add the tag of the version that runs now; an older one may refuse the data",
@@ -103,6 +105,7 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
             return (
                 advise_on_one_letter_volume(profile.spec)
                 or _advise_on_folders(setup, finding, profile)
+                or _advise_on_missing_label(finding)
                 or _ADVICE[finding.check]
             )
         case "update-stuck", _:
@@ -127,6 +130,15 @@ def _advise_on_room(finding: Finding, profile: Profile) -> str:
     ]
     changes = (" and also " if limits else ", or ").join(options)
     return f"add an eligible node, or {changes}" if changes else "add an eligible node"
+
+
+def _advise_on_missing_label(finding: Finding) -> str | None:
+    """Return advice if a constraint requires a label that no node has."""
+    if finding.cause.startswith(NO_NODE_SATISFIES) and _REQUIRED_LABEL.search(finding.cause):
+        return (
+            "add the label to a node (to the one with the data, if any), or correct the constraint"
+        )
+    return None
 
 
 def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:

@@ -44,6 +44,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """The environment variables that move the data directories, in the order of `data`."""
     data_flags: tuple[str, ...] = ()
     """The flags that move the first data directory."""
+    data_without_flag: str | None = None
+    """The program's own default for the first data directory, if the image's `CMD` overrides it
+    with a flag. It is relative to the working directory, which the image sets to `data`.
+    """
     data_by_flag: tuple[tuple[str, str], ...] = ()
     """The flags that select another default for the first data directory, each with that path."""
     external_database: str | None = None

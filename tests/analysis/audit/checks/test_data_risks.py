@@ -102,8 +102,8 @@ RISKS = {
         Doubt,
         "REINDEX",
     ),
-    "dropped default flag": (
-        stack("prom/prometheus:v3.0.0", "/prometheus"),
+    "dropped relative path": (
+        stack("prom/prometheus:v3.0.0", "/prometheus", command=["--storage.tsdb.path=tsdb"]),
         prometheus("1y"),
         Doubt,
         "tsdb.path",

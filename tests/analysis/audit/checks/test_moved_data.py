@@ -1,0 +1,40 @@
+"""Data directories that move with an image's default command, or with the target of a mount."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.audit.checks.test_data_risks import stack
+from tests.analysis.audit.test_comparison import compare
+
+pytestmark = pytest.mark.slow
+
+PROMETHEUS, ALERTMANAGER = "prom/prometheus:v2.54.0", "prom/alertmanager:v0.27.0"
+CONFIG = "--config.file=/etc/settings.yml"
+
+
+def server(image, target, *flags):
+    pin = {"placement": {"constraints": ["node.hostname == w1"]}}
+    return stack(image, target, command=list(flags), deploy=pin)["services"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (server(PROMETHEUS, "/prometheus/data", CONFIG), server(PROMETHEUS, "/prometheus", CONFIG)),
+        (server(PROMETHEUS, "/prometheus"), server(PROMETHEUS, "/prometheus", CONFIG)),
+        (server(ALERTMANAGER, "/alertmanager"), server(ALERTMANAGER, "/alertmanager", CONFIG)),
+    ],
+)
+def test_a_command_without_the_storage_flag_uses_a_subdirectory(tmp_path, old, new):
+    report = compare(tmp_path, old, new)
+    (entry,) = (entry for entry in report.entries if entry.is_caused_by_deploy)
+    assert entry.finding.severity == "data"
+
+
+def test_a_mount_that_moves_with_the_data_directory_is_named_next_to_the_verdict(tmp_path):
+    old = server(PROMETHEUS, "/prometheus/data", CONFIG)
+    new = server(PROMETHEUS, "/prometheus", CONFIG, "--storage.tsdb.path=/prometheus")
+    report = compare(tmp_path, old, new)
+    assert report.decide_verdict() == "pass"
+    assert any("from /prometheus/data to /prometheus" in caveat for caveat in report.caveats)
