@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_findings
 from simswarm.analysis.audit.checks.host_names import describe_ambiguous_hosts
@@ -53,6 +53,7 @@ class StackResults:
         """Add observations, and recompute the findings."""
         self.observations |= observations
         combined = [*self.never_running, *build_findings(self.setup, self.observations)]
+        combined = [_prefer_lost_quorum_in_deploy(self.setup, finding) for finding in combined]
         combined.sort(key=lambda finding: finding.order)
         self.findings, self.undecided = {}, []
         missing = self.setup.audit_input.missing
@@ -135,6 +136,21 @@ def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:
     for incomplete_reason, names in by_reason.items():
         note = retry if describe_experiment(Patch()) in names else ""
         yield f"{', '.join(dict.fromkeys(names))}: {incomplete_reason}{note}"
+
+
+def _prefer_lost_quorum_in_deploy(setup: Setup, finding: Finding) -> Finding:
+    """Return the finding, unless it is a limitation that hides a quorum's loss in a deploy."""
+    in_deploy = next(
+        (other for other in finding.alternatives if isinstance(other.experiment, Release)), None
+    )
+    if finding.check != "quorum" or not in_deploy or not explain_limitation(setup, finding):
+        return finding
+    others = [other for other in finding.alternatives if other is not in_deploy]
+    return replace(
+        in_deploy,
+        cause=f"{in_deploy.cause}; in addition, {finding.message}",
+        alternatives=(replace(finding, alternatives=()), *others),
+    )
 
 
 def _is_failed_start_reported(results: StackResults, observation: Observation) -> bool:

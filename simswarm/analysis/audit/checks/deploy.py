@@ -16,7 +16,11 @@ from simswarm.analysis.audit.checks.data_access import check_data_access, is_now
 from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, Loss
 from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
 from simswarm.analysis.audit.checks.persistence import check_persistence
-from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
+from simswarm.analysis.audit.checks.releases import (
+    advise_on_stuck_update,
+    has_interrupted_quorum,
+    report_restart_of_all_members,
+)
 from simswarm.analysis.audit.checks.replication import check_added_tasks
 from simswarm.analysis.audit.checks.settings import check_settings
 from simswarm.analysis.audit.checks.upgrades import (
@@ -74,6 +78,24 @@ def check_deploy(
             yield _report_unallocated_task(name)
         elif not observation.refusal:
             yield from _check_data(transition, change, effect)
+            yield from _check_quorum(transition, change, effect)
+
+
+def _check_quorum(
+    transition: Transition, change: Change, effect: Effect
+) -> Iterator[DeployWeakness]:
+    """Yield a weakness if the deploy restarts so many members that they lose their quorum."""
+    restarted = [
+        name
+        for name in change.after.quorum
+        if (member := transition.changes.get(name))
+        and member.before.spec.task != member.after.spec.task
+    ]
+    is_first = restarted[:1] == [change.after.name]  # One finding covers all members.
+    if is_first and len(restarted) > 1 and has_interrupted_quorum(change.after, effect):
+        message = f"this deploy restarts {', '.join(restarted)} at once, so they lose their quorum"
+        weakness = report_restart_of_all_members(change.after, effect)._replace(message=message)
+        yield DeployWeakness(change.after.name, weakness, "change one member per deploy")
 
 
 def is_refusal_certain(transition: Transition, error: str) -> bool:

@@ -126,7 +126,7 @@ def _check_quorum(
     seconds = compute_downtime(effect)
     length = "while" if seconds == INDEFINITE else f"for {format_seconds(seconds)} when"
     message = f"{_describe_lost_quorum(profile)} {length} {crash.description} is down"
-    cause = "Swarm may place too many quorum members in the same place"
+    cause = "too many quorum members can run in the same place"
     if crash.is_after_patch:
         cause += " after rolling maintenance"
     return Weakness(

@@ -60,13 +60,8 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
         completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
         message = f"a deploy of {name} never completes"
         return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
-    if (
-        len(profile.quorum) > 1
-        and effect.update == "completed"
-        and effect.down
-        and not effect.is_down
-    ):
-        return _report_restart_of_all_members(profile, effect)
+    if has_interrupted_quorum(profile, effect):
+        return report_restart_of_all_members(profile, effect)
     if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
         return None
     message = f"every deploy of {name} {_describe_failed_requests(effect)}"
@@ -99,7 +94,14 @@ def _describe_failed_requests(effect: Effect) -> str:
     return f"fails {format_seconds(effect.failing)} worth of requests"
 
 
-def _report_restart_of_all_members(profile: Profile, effect: Effect) -> Weakness:
+def has_interrupted_quorum(profile: Profile, effect: Effect) -> bool:
+    """Return True if a successful update has cost a quorum of several services its majority."""
+    has_recovered = effect.update == "completed" and not effect.is_down
+    return len(profile.quorum) > 1 and has_recovered and bool(effect.down)
+
+
+def report_restart_of_all_members(profile: Profile, effect: Effect) -> Weakness:
+    """Return the weakness of a quorum whose members all restart for a new image."""
     return Weakness(
         "quorum",
         f"a new image restarts {', '.join(profile.quorum)} all at once, so they lose their quorum",
