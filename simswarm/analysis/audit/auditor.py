@@ -20,6 +20,7 @@ from simswarm.analysis.audit.assumptions import (
 )
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
+from simswarm.analysis.audit.checks.entry_nodes import list_balancer_assumptions
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.host_names import describe_misspelled_hosts
 from simswarm.analysis.audit.checks.limitations import explain_limitation
@@ -30,6 +31,7 @@ from simswarm.analysis.audit.checks.replication import (
     list_replication_assumptions,
 )
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
+from simswarm.analysis.audit.checks.shutdown import list_job_time_assumptions
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
 from simswarm.analysis.audit.experiments.jobs import Progress
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -187,6 +189,8 @@ class _AuditState:
                 *list_input_assumptions(selected, excluded),
                 *list_data_loss_assumptions(results.setup, effects, reported),
                 *list_replication_assumptions(results.setup),
+                *list_balancer_assumptions(results.setup),
+                *list_job_time_assumptions(results.setup),
             ),
             routine_assumptions=(
                 *list_routine_assumptions(selected),

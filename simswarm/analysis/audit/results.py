@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from simswarm.analysis.audit.checks.entry_nodes import describe_untested_entries
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_findings
 from simswarm.analysis.audit.checks.host_names import describe_ambiguous_hosts
 from simswarm.analysis.audit.checks.limitations import explain_limitation
@@ -79,6 +80,7 @@ class StackResults:
             *_describe_suspicious_results(self),
             *describe_doubtful_routes(self.setup, unreachable),
             *describe_router_conflicts(self.setup),
+            *describe_untested_entries(self.setup),
             *describe_ambiguous_hosts(self.setup),
         )
 

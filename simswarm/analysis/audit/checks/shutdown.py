@@ -42,6 +42,16 @@ def list_shutdown_probes(setup: Setup) -> Iterator[Probe]:
             yield _build_probe(setup, profile, grace, stop)
 
 
+def list_job_time_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield an assumption for each worker whose own grace period is shorter than a usual job."""
+    for name, profile in setup.profiles.items():
+        container = profile.spec.task.container
+        grace = container.stop_grace or STOP_GRACE
+        is_declared = "stop" in setup.audit_input.scenario.behaviour(profile.spec).model_fields_set
+        if STOP_GRACE < grace < _JOB_TIME and is_queue_worker(container) and not is_declared:
+            yield f"each job of {name} ends within {format_duration(grace)} (images.IMAGE.stop)"
+
+
 def _find_slow_stop(setup: Setup, profile: Profile, grace: Duration) -> _SlowStop | None:
     container = profile.spec.task.container
     image = setup.audit_input.scenario.behaviour(profile.spec)
