@@ -20,9 +20,11 @@ from simswarm.analysis.audit.experiments.weakness import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.model.audit import Check
+from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 
+NEEDS_FAILED_SERVICE = "it can't run without a service that is down too"
 _SINGLE_NODE_CAUSE = (
     "only one node is eligible to run the service, so that node is a single point of failure"
 )
@@ -87,9 +89,12 @@ def _report_failover_downtime(
     context: Context, crash: Crash, profile: Profile, seconds: float
 ) -> Weakness:
     name, check = profile.name, _classify_replica_loss(crash, profile)
-    message = f"{name} is down for {format_seconds(seconds)} when {crash.description} fails"
+    length = "indefinitely" if seconds == INDEFINITE else f"for {format_seconds(seconds)}"
+    message = f"{name} is down {length} when {crash.description} fails"
     cause = "Swarm may place all tasks of the service there, creating a single point of failure"
-    if check == "single-replica":
+    if needed := _find_failed_needs(context, name):
+        cause = f"{NEEDS_FAILED_SERVICE}: {', '.join(needed)} (applications.{name}.needs)"
+    elif check == "single-replica":
         usual = _compute_downtime_without_election(context, name)
         downtime = f"{format_seconds(seconds)} after a node failure"
         if 0 < usual < seconds - UPDATE_MONITOR / SECOND:
@@ -101,6 +106,20 @@ def _report_failover_downtime(
     elif check == "patching":
         cause = "maintenance leaves all replicas on that node, and Swarm does not rebalance them"
     return Weakness(check, message, cause, REPLICAS_KEY, seconds, list_start_assumptions(profile))
+
+
+def _find_failed_needs(context: Context, name: str) -> list[str]:
+    """Return the services that a service needs, and that were down in this experiment too."""
+    scenario, effects = context.setup.audit_input.scenario, context.observation.services
+    if name not in scenario.applications:
+        return []
+    services = Services(scenario)
+    needed = (
+        service.name
+        for host in scenario.applications[name].needs
+        for service in services.find_preferring_exact_name(host)
+    )
+    return [other for other in needed if other in effects and effects[other].down]
 
 
 def _compute_downtime_without_election(context: Context, name: str) -> float:

@@ -13,6 +13,7 @@ from simswarm.analysis.audit.checks.doubtful_pins import (
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
+from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.checks.startup import NO_NODE_SATISFIES, ROOM_TAKEN
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
@@ -87,6 +88,8 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
 
 def _find_advice(setup: Setup, finding: Finding) -> str | None:
     """Return the advice for a finding that no override file can fix, or None for any other."""
+    if finding.cause.startswith(NEEDS_FAILED_SERVICE):
+        return "make that service survive the failure, or let this one keep running without it"
     match finding.check, finding.experiment:
         case "managers", Crash(domain=Domain(kind=kind)):
             return (
