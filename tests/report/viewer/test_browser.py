@@ -248,9 +248,10 @@ def test_failed_requests_are_counted_and_drawn(visit):
 def test_the_broken_call_is_marked_with_its_cause_while_requests_fail(visit, outage):
     run = simswarm.run(CALLS)
     tab = visit(run.view(at="9s"))
-    cause = re.escape(run.trace.records("traffic.state")[0].get("cause"))
     assert tab.locator(".edge.broken.inferred title").text_content() == "web calls db (inferred)"
-    assert re.search(rf"web → db for customers\s+{cause}", tab.inner_text(".causes"))
+    assert re.search(
+        r"web → db for customers\s+db has no reachable task", tab.inner_text(".causes")
+    )
     assert tab.locator(".box.down title").all_text_contents() == ["customers", "db"]
     assert serious_findings(tab) == []
     for key in ("Home", "End"):
