@@ -52,7 +52,7 @@ class Table:
 
     - each path of the grid: numbers if all its values are numbers, otherwise strings;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
-    - `not_passed`: the expectations and invariants that a run didn't pass, separated by `; `;
+    - `not_passed`: the expectations and invariants that a run didn't pass, joined by semicolons;
     - each measure `NAME`, durations in seconds: `inf` if only a lower bound is known, even in a
       partial run; `nan` if not even a bound is known, or if simswarm failed;
     - `NAME.censored` and `NAME.partial`, booleans, and `NAME.waited`: the lower bound in seconds of
