@@ -34,6 +34,7 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
     found = [
         SimpleNamespace(
             alternatives=(),
+            cause="",
             experiment=Release(name, "good"),
             check=check,
             service=name,
@@ -142,7 +143,7 @@ def describe_fix(audit_input, check, services=("app",)):
     known = build_profiles(audit_input)
     found = [
         SimpleNamespace(
-            alternatives=(), experiment=None, check=kind, service=name, key=(kind, name)
+            alternatives=(), cause="", experiment=None, check=kind, service=name, key=(kind, name)
         )
         for kind in dict.fromkeys(("data-left-behind", check))
         for name in services
@@ -171,7 +172,13 @@ def test_advice_on_a_constraint_protects_the_data_that_its_label_pins(tmp_path):
     audit_input = subject_of(tmp_path, services)
     setup, key = Setup(audit_input, build_profiles(audit_input)), ("single-node", "app")
     found = SimpleNamespace(
-        alternatives=(), experiment=None, check=key[0], service="app", key=key, severity="outage"
+        alternatives=(),
+        cause="",
+        experiment=None,
+        check=key[0],
+        service="app",
+        key=key,
+        severity="outage",
     )
     assert "db can lose data" in build_proposals(setup, [found])[key].description
 
