@@ -335,14 +335,13 @@ def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys, monke
         tests.append(
             run_json(
                 capsys,
-                f"lab hunt {script} --seeds 1 --cpu 200ms --members 1 --max-election-timeout 400ms",
+                f"lab hunt {script} --seeds 1 --members 1 --max-election-timeout 400ms",
             )[1]["findings"][0]["test"]
         )
     assert tests[0] == tests[2] != tests[1]
     report = simswarm.lab.hunt(
         simswarm.lab.maelstrom("main.py"),
         seeds=1,
-        cpu="200ms",
         members=1,
         max_election_timeout="400ms",
     )
