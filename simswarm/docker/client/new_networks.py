@@ -45,16 +45,16 @@ def check_ipam_ranges(spec: NetworkSpec, engine: str) -> None:
 def check_network(spec: NetworkSpec) -> None:
     """Validate a new network as Docker Engine does before it forwards the request to swarmkit."""
     driver, addresses = spec.driver_name, spec.addresses
+    for subnet in () if addresses is None else addresses.subnets:
+        if parse_subnet(subnet.subnet) is None:
+            reason = f"invalid CIDR address: {subnet.subnet}"
+            raise Refusal(f"{FROM_DAEMON}Invalid subnet {subnet.subnet} : {reason}")
     if not spec.name.strip():
         raise Refusal(f"{FROM_DAEMON}invalid name: {spec.name}")
     if driver not in ("overlay", *LOCAL_DRIVERS):
         raise Refusal(f'{FROM_DAEMON}plugin "{driver}" not found')
     if spec.ingress and driver in NODE_LOCAL_DRIVERS:
         raise Refusal(f"{FROM_DAEMON}Ingress network can only be global scope network")
-    for subnet in () if addresses is None else addresses.subnets:
-        if parse_subnet(subnet.subnet) is None:
-            reason = f"invalid CIDR address: {subnet.subnet}"
-            raise Refusal(f"{FROM_DAEMON}Invalid subnet {subnet.subnet} : {reason}")
     source = None if addresses is None else addresses.driver
     if source is not None and source.name.lower() != "default":
         text = f"error during lookup of plugin {source.name}"

@@ -26,6 +26,7 @@ from simswarm.docker.client.script import (
     send_request,
 )
 from simswarm.docker.client.spec_changes import (
+    GENERIC,
     MOUNTS,
     NETWORKS,
     ListChange,
@@ -300,6 +301,9 @@ def update_service(
 ) -> Script[str]:
     """Update a service. If the change sets the image and a registry is given, pin the image."""
     service = yield from _find_service(name)
+    # docker edits these lists, and reports their errors, before it looks up networks
+    early = {path: change.lists[path] for path in (GENERIC, MOUNTS) if path in change.lists}
+    apply_service_change(service.spec, ServiceChange(lists=early))
     attached = change.lists.get(NETWORKS, ListChange())
     ids = yield from _resolve_network_ids(
         (*attached.rm, *(network.target for network in attached.add)), copies

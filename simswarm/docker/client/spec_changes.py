@@ -34,6 +34,7 @@ from simswarm.swarm.model.specs import (
 )
 
 HEALTH = "task.container.health"
+GENERIC = "task.reservations.generic"
 MOUNTS = "task.container.mounts"
 NETWORKS = "task.networks"
 OPTIONS = "task.container.options"
@@ -328,7 +329,7 @@ _EDITS: Mapping[str, Callable[[Any, ListChange], Any]] = {
     "task.container.configs": _edit_secret_or_config_references,
     "task.placement.constraints": _edit_sorted_list,
     "task.placement.preferences": _edit_placement_preferences,
-    "task.reservations.generic": _edit_generic_resources,
+    GENERIC: _edit_generic_resources,
     OPTIONS: _edit_capabilities,
     f"{OPTIONS}.groups": _edit_sorted_list,
     f"{OPTIONS}.hosts": _edit_extra_hosts,

@@ -59,6 +59,11 @@ FOUND = (
     ("network create -d overlay --subnet=fd00::/64 n1", "network ls -f ''"),
     ("network create -d overlay n1", "network create -d overlay --subnet=x n1"),
     ("network create -d overlay --ipv4=false n1",),
+    ("network create --ingress --subnet=10.11.0.0 n1", "network create -d nosuch --subnet=x n1"),
+    (
+        "service create --detach --no-resolve-image --name=web img:1",
+        "service update --detach --no-resolve-image --generic-resource-rm=gpu --network-add=n1 web",
+    ),
     ("node update --availability=sleep --role=leader m1",),
     ("config create --label=b c1 data", "config inspect --pretty c1"),
     ("node update --label-add=b m1", "node inspect --pretty m1"),

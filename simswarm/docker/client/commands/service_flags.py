@@ -22,6 +22,7 @@ from typing import Any
 
 from simswarm.docker import values
 from simswarm.docker.client.spec_changes import (
+    GENERIC,
     HEALTH,
     NETWORKS,
     OPTIONS,
@@ -248,7 +249,6 @@ _SWITCHES = {
     "tty": f"{OPTIONS}.tty",
     "read-only": f"{OPTIONS}.read_only",
 }
-GENERIC = "task.reservations.generic"
 _LISTS: Mapping[str, tuple[str, Reader, Reader]] = {
     "label": ("labels", values.parse_label, str),
     "container-label": ("task.container.labels", values.parse_label, str),
