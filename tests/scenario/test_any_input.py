@@ -143,6 +143,11 @@ def test_corrupted_trees_load_or_are_refused(tree):
     judge(as_text(tree))
 
 
+def test_an_unreadable_stack_is_refused_next_to_a_named_stack_that_an_event_deploys():
+    deploy = {"stack": {"services": {"tool": {"image": "tool:1"}}}, "name": "extra"}
+    judge(as_text({"simswarm": 1, "stack": False, "events": [{"at": "1s", "deploy": deploy}]}))
+
+
 @pytest.mark.soak
 @settings(max_examples=1000, deadline=None)
 @given(spoilt_trees())

@@ -311,7 +311,9 @@ def _find_unresolvable_hosts(
     applications = reading.scenario.applications
     for stack in reading.stacks[: len(reading.scenario.stack)]:
         for spec in stack.services:
-            caller = services.by_name[spec.name]
+            caller = services.by_name.get(spec.name)
+            if caller is None:
+                continue  # An unreadable initial stack leaves its place to the stack of an event.
             if spec.name in applications and applications[spec.name].calls is not None:
                 continue
             calls = inferred.applications.get(spec.name, Application()).calls or ()
