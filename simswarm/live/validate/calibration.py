@@ -27,6 +27,7 @@ from simswarm.scenario.grammar.durations import (
     Fixed,
     Quantiles,
     Uniform,
+    serialize_distribution,
 )
 from simswarm.scenario.grammar.quantities import WHOLE, format_percentage
 from simswarm.scenario.loading.load import load_locked
@@ -281,15 +282,8 @@ def _round_to_unit(seconds: float, unit: Duration) -> Duration:
     return max(1, round(seconds * SECOND / unit)) * unit
 
 
-def _to_scenario_syntax(value: object) -> Any:
-    match value:
-        case Fixed(span):
-            return _format_decimal_duration(span)
-        case Uniform(low, high):
-            return f"{_format_decimal_duration(low)}..{_format_decimal_duration(high)}"
-        case Quantiles(p50, p99):
-            return {"p50": _format_decimal_duration(p50), "p99": _format_decimal_duration(p99)}
-    return value
+def _to_scenario_syntax(value: Any) -> Any:
+    return serialize_distribution(value, format_span=_format_decimal_duration)
 
 
 def _format_decimal_duration(span: Duration) -> str:

@@ -13,7 +13,7 @@ Other units are parsed in `quantities.py`, and points in time and windows in `mo
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Annotated, Any, TypeAlias
 
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe_value, invalid
@@ -103,15 +103,17 @@ def swap_range_bounds(text: str) -> str:
     return f"{high.strip()}..{low.strip()}"
 
 
-def serialize_distribution(value: Distribution | str) -> str | dict[str, str]:
-    """Return the shortest YAML value that parses back to the same distribution."""
+def serialize_distribution(
+    value: Distribution | str, *, format_span: Callable[[Duration], str] = format_duration
+) -> str | dict[str, str]:
+    """Return a YAML value that parses back to the same distribution, by default the shortest."""
     match value:
         case Fixed(span):
-            return format_duration(span)
+            return format_span(span)
         case Uniform(low, high):
-            return f"{format_duration(low)}..{format_duration(high)}"
+            return f"{format_span(low)}..{format_span(high)}"
         case Quantiles(p50, p99):
-            return {"p50": format_duration(p50), "p99": format_duration(p99)}
+            return {"p50": format_span(p50), "p99": format_span(p99)}
     return value
 
 
