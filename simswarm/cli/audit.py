@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
 
     from simswarm.analysis.audit.inputs.audit_input import AuditInput
+    from simswarm.analysis.audit.inputs.options import InputOptions
     from simswarm.analysis.audit.inputs.stack_names import StackArgument
     from simswarm.analysis.audit.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
@@ -160,8 +161,8 @@ class _Outputs:
     """The real node of each service, if known, for the commands that come with the overrides."""
     suggests_fix: bool
     """True if `--fix` is possible, but was not given."""
-    scenario: Path | None
-    """The audited file if it is a scenario, for the command that audits the overrides."""
+    audit_options: Sequence[str]
+    """The options that affect the result, for the command that audits the overrides."""
 
 
 @handle_errors
@@ -194,7 +195,6 @@ def audit(
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
     from simswarm.analysis.audit.inputs.options import InputOptions
-    from simswarm.analysis.audit.inputs.reading import is_scenario
     from simswarm.analysis.audit.inputs.stack_names import StackArgument
     from simswarm.analysis.audit.inputs.versions import read_versions
     from simswarm.analysis.audit.report import Threshold
@@ -203,9 +203,8 @@ def audit(
 
     start_time, nodes = time.monotonic(), dict[str, str]()
     arguments = [_parse_stack_argument(text) for text in stacks or ()]
-    if from_swarm and (on is not None or node_count is not None):
-        other = "--nodes" if on is None else "--on"
-        raise InvalidUsage(f"{other} and --from-swarm both specify a cluster; use only one of them")
+    if from_swarm:
+        _refuse_second_cluster(on, node_count)
     if not arguments and (fix is not None or not from_swarm):
         raise InvalidUsage("expected a stack file, as in: simswarm audit stack.yml")
     if from_swarm:
@@ -226,12 +225,19 @@ def audit(
         audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
     folder = out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
     overrides = plan_override_files(audit_input, fix)
-    suggests_fix, scenario = fix is None and bool(stacks), next(filter(is_scenario, files), None)
-    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix, scenario)
+    threshold = Threshold(fail_on, is_strict=strict)
+    audit_options = [
+        *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
+        *_format_options({"--env-file": env_file, "--env": redact_secret_options(None, env)[1]}),
+        *_format_options({"--inspect-images": inspect_images}),
+        *_format_options({"--allow-outside-files": allow_outside_files}),
+        *_format_verdict_options(against, threshold),
+    ]
+    suggests_fix = fix is None and bool(stacks)
+    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix, audit_options)
     _check_outputs(outputs)
     audit_input = replace(audit_input, earlier_labels=read_earlier_labels(overrides))
     print_file_warnings(audit_input.warnings)
-    threshold = Threshold(fail_on, is_strict=strict)
     with (
         interrupt_on_sigterm(),
         open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
@@ -265,7 +271,7 @@ def _run_audit(
     with OptionalOutput("the fixes") as override:
         if outputs.overrides:
             write_override_files(
-                report, audit_input, outputs.overrides, outputs.nodes, outputs.scenario
+                report, audit_input, outputs.overrides, outputs.nodes, outputs.audit_options
             )
     with OptionalOutput("the page") as page:
         if outputs.page is not None:
@@ -273,6 +279,41 @@ def _run_audit(
     if not (override.is_saved and page.is_saved):
         raise InvalidUsage("the report is complete, but a requested file wasn't saved")
     return report
+
+
+def _refuse_second_cluster(on: Path | None, node_count: int | None) -> None:
+    """Refuse the options that describe another cluster than `--from-swarm` does."""
+    if on is not None or node_count is not None:
+        other = "--nodes" if on is None else "--on"
+        raise InvalidUsage(f"{other} and --from-swarm both specify a cluster; use only one of them")
+
+
+def _format_cluster_options(options: InputOptions, files: Sequence[Path]) -> list[str]:
+    """Return the options for the same cluster, which an audited scenario may have described."""
+    from simswarm.analysis.audit.inputs.reading import is_scenario
+
+    scenario = options.on or next(filter(is_scenario, files), None)
+    return _format_options({"--on": scenario, "--nodes": options.nodes})
+
+
+def _format_verdict_options(against: list[str] | None, threshold: Threshold) -> list[str]:
+    """Return the options that decide which findings fail an audit, without the defaults."""
+    fail_on = None if threshold.severity == "outage" else threshold.severity
+    return _format_options(
+        {"--against": against, "--fail-on": fail_on, "--strict": threshold.is_strict}
+    )
+
+
+def _format_options(values: Mapping[str, object]) -> list[str]:
+    """Return the command-line words for the options that are set. A list repeats its option."""
+    words = []
+    for option, value in values.items():
+        if value is True:
+            words.append(option)
+        elif value:
+            for item in value if isinstance(value, list) else [value]:
+                words += [option, str(item)]
+    return words
 
 
 def _parse_stack_argument(text: str) -> StackArgument:

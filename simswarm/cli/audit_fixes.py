@@ -70,11 +70,11 @@ def write_override_files(
     audit_input: AuditInput,
     files: Sequence[OverrideFile],
     nodes: Mapping[str, str],
-    scenario: Path | None,
+    options: Sequence[str],
 ) -> None:
     """Write the fixes, and print the commands that deploy them and audit them.
 
-    `scenario` is the audited file if that is a scenario rather than a stack file.
+    `options` are the command-line options with which the next audit repeats this one.
 
     Raises:
         FailedPrecondition: A file would lose a setting that protects data; none is written then.
@@ -105,25 +105,23 @@ def write_override_files(
     # A stack that is written inside a scenario has no file to which an override could be added.
     is_inline = any(source.base for file in files for source in file.origin.sources)
     if with_fixes and not is_inline:
-        print_detail("to audit again with the fixes, add your options to:")
-        print_detail(f"  {_format_audit_command(files, scenario)}", wrap=False)
         if changes.pins and audit_input.is_cluster_known:
-            print_detail("if a file describes the cluster, first add to cluster.nodes.NODE.labels:")
+            print_detail("if a file describes the cluster, add to its cluster.nodes.NODE.labels:")
             for pin in changes.pins:
                 where = f"on the node of {', '.join(pin.services)}"
                 print_detail(f'  {pin.label}: "true"    # {where}', wrap=False)
+        print_detail("to audit again with the fixes:")
+        print_detail(f"  {_format_audit_command(files, options)}", wrap=False)
 
 
 def _join_paths(files: Sequence[OverrideFile]) -> str:
     return ", ".join(str(file.path) for file in files)
 
 
-def _format_audit_command(files: Sequence[OverrideFile], scenario: Path | None) -> str:
+def _format_audit_command(files: Sequence[OverrideFile], options: Sequence[str]) -> str:
     words = ["simswarm", "audit"]
     for file in files:
         name = file.origin.name if len(files) > 1 else file.origin.given_name
         paths = ",".join(file.deployed_files)
         words.append(f"{name}={paths}" if name else paths)
-    if scenario is not None:
-        words += ["--on", str(scenario)]
-    return shlex.join(words)
+    return shlex.join((*words, *options))

@@ -29,9 +29,19 @@ _NON_HOST_KEY = re.compile(
     r"|^(APP|DD|LOG|OTEL)_SERVICE$"
 )
 """Names of variables and flags whose value is never a host that the container calls."""
+_DATABASE_KEYS = ("DB", "DATABASE")
+"""The names of settings that give either the host of a database, or the database on that host."""
+_DATABASE_HOST_KEY = re.compile(
+    r"((DB|DATABASE|PG|POSTGRES(QL)?|MYSQL|MARIADB|MONGO(DB)?)_?)?(HOST|SERVER)|SOURCE|H"
+)
+"""The names of settings next to which one of `_DATABASE_KEYS` doesn't give the host."""
 _ALL_REQUIRED_KEY = re.compile(r"SHARD|WAIT")
 """Matches the names of variables that list hosts which are all required, such as shards."""
 _CREDENTIALS = re.compile(r"(?<=://)[^/\s]*@")
+_GO_PROTOCOL = re.compile(r"(?<![^\s=])(?:[^\s=]*[@/])?(?:tcp[46]?|unix)(?=\()")
+"""The part before the address in a DSN of Go's MySQL driver, as in `app:pw@tcp(db:3306)/shop`."""
+_SQL_SERVER_PROTOCOL = re.compile(r"(?<==)tcp:(?!//)")
+"""The part before the host in a connection string such as `Server=tcp:db,1433`."""
 _WORDS = re.compile(r"""[^\s;"'`&|()\[\]{}]+""")
 _SETTING = re.compile(r"-*([\w.-]+)=(.*)")
 _ADDRESS = re.compile(
@@ -74,10 +84,15 @@ class Mention(NamedTuple):
 
 def find_host_mentions(container: ContainerSpec) -> Iterator[Mention]:
     """Yield the host names in a container's variables, then those in its command."""
-    for variable in container.env:
+    keys = [normalize_key(variable.partition("=")[0]) for variable in container.env]
+    # A plain `HOST` is usually the address on which the container itself listens.
+    has_database_host = any(key != "HOST" and _DATABASE_HOST_KEY.fullmatch(key) for key in keys)
+    for key, variable in zip(keys, container.env, strict=True):
         name, _, value = variable.partition("=")
-        if not _NON_HOST_KEY.search(normalize_key(name)):
-            yield from _find_mentions(value, name, normalize_key(name))
+        if has_database_host and key in _DATABASE_KEYS:
+            yield from _find_mentions(value, name, "")
+        elif not _NON_HOST_KEY.search(key):
+            yield from _find_mentions(value, name, key)
     yield from _find_mentions(" ".join((*container.command, *container.args)), "command", "")
 
 
@@ -110,8 +125,14 @@ def normalize_key(name: str) -> str:
 
 
 def _find_mentions(text: str, place: str, own_key: str) -> Iterator[Mention]:
-    text = _CREDENTIALS.sub("", text)
+    text = _GO_PROTOCOL.sub("", _CREDENTIALS.sub("", text))
+    text = _SQL_SERVER_PROTOCOL.sub("", text)
     words = [word for word in _WORDS.findall(text) if len(word) <= _MAX_WORD_LENGTH]
+    has_database_host = any(
+        _DATABASE_HOST_KEY.fullmatch(normalize_key(word.partition("=")[0]))
+        for word in words
+        if "=" in word or word.startswith("-")
+    )
     for index, word in enumerate(words):
         key, before = own_key, words[index - 1] if index else ""
         if assigned := _SETTING.fullmatch(word):
@@ -120,6 +141,8 @@ def _find_mentions(text: str, place: str, own_key: str) -> Iterator[Mention]:
             key = normalize_key(before)
         if _NON_HOST_KEY.search(key):
             continue
+        if has_database_host and key in _DATABASE_KEYS:
+            key = ""  # as in `Host=pg;Database=shop`; only the syntax can still indicate a host
         after = words[index + 1] if index + 1 < len(words) else ""
         # as in `nc -z db 5432`
         is_probed = before.startswith("-z") and after.isdecimal()
@@ -148,4 +171,4 @@ def _looks_like_host_address(address: re.Match[str], key: str) -> bool:
     if address["user"] or host.startswith("tasks.") or (port and int(port[1:]) >= _LOWEST_PORT):
         return True
     is_named = _HOST_KEY.search(key) is not None or key == normalize_key(host)
-    return is_named and (bool(port) or not address["rest"])
+    return is_named and not host.isdecimal() and (bool(port) or not address["rest"])

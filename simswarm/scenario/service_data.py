@@ -202,7 +202,19 @@ def _choose_image_facts(
     pattern = image.external_database
     if pattern and any(re.match(pattern, variable) for variable in container.env):
         image = replace(image, exclusive=False)
+    pattern = image.data_unknown_with
+    if pattern and any(re.match(pattern, setting) for setting in list_settings(container)):
+        image = replace(image, data=())
     return image if scenario is None else scenario.image(container.image).override(image)
+
+
+def list_settings(container: ContainerSpec) -> list[str]:
+    """Return a container's variables (`NAME=value`), and the paths of its mounts and files."""
+    return [
+        *container.env,
+        *(mount.target for mount in container.mounts),
+        *(reference.file or "" for reference in (*container.configs, *container.secrets)),
+    ]
 
 
 def _recognize_custom_database(

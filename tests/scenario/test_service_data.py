@@ -102,3 +102,36 @@ def test_check_warns_about_endangered_data_and_missing_managers(services, codes)
 )
 def test_invalid_facts_are_errors(keys, code):
     assert list_codes({"db": postgres()}, images={"postgres:16": keys}) == [code]
+
+
+@pytest.mark.parametrize(
+    ("image", "target", "variable", "is_kept"),
+    [
+        ("gitea/gitea:1.22.3", "/data", "", True),
+        ("gitea/gitea:1.22.3", "/var/lib/gitea", "", False),
+        ("gitea/gitea", "/var/lib/gitea", "", False),
+        ("gitea/gitea:1.22.3-rootless", "/data", "", False),
+        ("docker.gitea.com/gitea:latest-rootless", "/data", "", False),
+        ("codeberg.org/forgejo/forgejo:9-rootless", "/var/lib/gitea", "", True),
+        ("codeberg.org/forgejo/forgejo:9", "/var/lib/gitea", "", False),
+        ("registry.example/gitea:3", "/var/lib/gitea", "", True),
+        ("gitea/gitea@sha256:" + "0" * 64, "/var/lib/gitea", "", True),
+        ("gitea/gitea:1.22.3-rootless", "/data", "GITEA_WORK_DIR=/data", True),
+        ("forgejo/forgejo:9", "/repos", "FORGEJO__repository__ROOT=/repos", True),
+        ("gogs/gogs:0.13", "/gogs", "", False),
+        ("getmeili/meilisearch:v1.9", "/meili_data", "", True),
+        ("getmeili/meilisearch:v1.9", "/data.ms", "", False),
+        ("getmeili/meilisearch:v0.25", "/data.ms", "", True),
+        ("mattermost/mattermost-team-edition:9", "/mattermost", "", False),
+        ("mattermost/mattermost-team-edition:9", "/x", "MM_FILESETTINGS_DRIVERNAME=amazons3", True),
+    ],
+)
+def test_variant_and_settings_select_the_data_directories(image, target, variable, is_kept):
+    container = ContainerSpec(image, mounts=(Mount("volume", "v", target),), env=(variable,))
+    assert (not find_service_data("app", container, None).unmounted) is is_kept
+
+
+def test_a_configuration_file_may_move_the_data_of_gitea():
+    mounts = Mount("volume", "v", "/repos"), Mount("bind", "/app.ini", "/data/gitea/conf/app.ini")
+    data = find_service_data("app", ContainerSpec("gitea/gitea:1.22", mounts=mounts), None)
+    assert not data.unmounted

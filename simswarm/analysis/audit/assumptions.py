@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from simswarm.analysis.audit.checks.data import may_share_files
 from simswarm.analysis.audit.checks.host_names import find_intended_name, list_unknown_hosts
 from simswarm.analysis.audit.checks.limitations import must_run_alone
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -26,6 +27,7 @@ from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import FailureAction, RestartCondition
 
 _MAX_NAMES = 3
@@ -34,7 +36,10 @@ _EXCLUDES_MACHINE = re.compile(
     r"\s*(node\.labels\.)?(?P<original>node\.(?P<key>id|ip|hostname)\s*!=.*)", re.IGNORECASE
 )
 """Matches a constraint that excludes a machine, even if it was rewritten to use a label."""
-_PROXY_CONFIGURATION = re.compile(r"/etc/(nginx|haproxy|caddy|traefik)|/conf(/|$)|\.(conf|cfg)$")
+_OTHER_PROXIES = ("envoy", "haproxy", "openresty", "varnish")
+_PROXY_CONFIGURATION = re.compile(
+    r"/etc/(nginx|haproxy|caddy|traefik|envoy|varnish)|/conf(/|$)|\.(conf|cfg|vcl)$"
+)
 """Matches the target of a mount that may configure a proxy's backends."""
 
 
@@ -106,7 +111,8 @@ def _list_proxies_without_backends(setup: Setup) -> list[str]:
 
 def _is_configured_proxy(profile: Profile) -> bool:
     image, container = profile.storage.data.image, profile.spec.task.container
-    can_proxy = bool(image.proxy) or image.is_web_server or "haproxy" in image.server
+    program = repository(container.image).rpartition("/")[2]
+    can_proxy = bool(image.proxy) or image.is_web_server or program.startswith(_OTHER_PROXIES)
     has_file = any(_PROXY_CONFIGURATION.search(mount.target) for mount in container.mounts)
     return can_proxy and (has_file or bool(container.configs))
 
@@ -162,7 +168,9 @@ def _list_lifetime_assumptions(setup: Setup) -> Iterator[str]:
                 "repeat after each exit; if it should run once, set restart_policy.condition to "
                 "on-failure and list it under audit.one_shot"
             )
-        if profile.starts_first and profile.route is None and must_run_alone(profile):
+        # Two tasks on exclusive data are a finding instead.
+        is_assumed_safe = must_run_alone(profile) and not may_share_files(profile)
+        if profile.starts_first and profile.route is None and is_assumed_safe:
             yield (
                 f"two tasks of {name} may run at once, as they do in each deploy with "
                 "order: start-first; if not, use stop-first"
@@ -187,9 +195,19 @@ def _is_external_object(assumption: Assumption) -> bool:
     return assumption.key.startswith("cluster.existing.")
 
 
+def _needs_files_on_several_nodes(profile: Profile) -> bool:
+    reads_directory = any(data.kind == "directory" for data in profile.storage.read)
+    return reads_directory and len(profile.eligible_nodes) > 1
+
+
 def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
     """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
     audit_input, profiles = setup.audit_input, setup.profiles.values()
+    yield RoutineAssumption(
+        "correct ports, settings and health checks",
+        "the images aren't executed: each program starts with its settings, listens on the ports "
+        "that the stack names, and passes its health check once it listens",
+    )
     for setting in filter(_is_external_object, audit_input.assumptions):
         yield RoutineAssumption("external objects exist", str(setting))
     if unreached := [profile.name for profile in profiles if profile.route is None]:
@@ -211,11 +229,18 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"the results for releases of {', '.join(idealized)} apply only after the proxy's "
             "route is corrected",
         )
+    if bound := [profile.name for profile in profiles if _needs_files_on_several_nodes(profile)]:
+        yield RoutineAssumption(
+            f"each node has the mounted files of {_abbreviate(bound)}",
+            f"the sources of the bind mounts of {', '.join(bound)} exist on every eligible node; "
+            "Swarm doesn't copy them, and rejects a task without them",
+        )
     for text in list_memory_assumptions(audit_input):
         yield RoutineAssumption("enough memory", text)
     if unattached := sorted(find_unattached_services(audit_input.scenario) & set(setup.profiles)):
         yield RoutineAssumption(
-            f"quick stops of {_abbreviate(unattached)}", explain_missing_network(unattached)
+            f"no network delay in stops of {_abbreviate(unattached)}",
+            explain_missing_network(unattached),
         )
     for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
         if not any(name in audit_input.scenario.applications for name in members):
@@ -262,13 +287,19 @@ def _list_guessed_data_directories(setup: Setup) -> Iterator[RoutineAssumption]:
         )
 
 
-def list_host_assumptions(audit_input: AuditInput) -> Iterator[RoutineAssumption]:
-    """Yield the assumption that the hosts which are no service of the complete stacks exist."""
+def list_host_assumptions(
+    audit_input: AuditInput, unreachable: Collection[str] = ()
+) -> Iterator[RoutineAssumption]:
+    """Yield the assumption that the hosts which are no service of the complete stacks exist.
+
+    The `unreachable` hosts are omitted, because a finding says that they don't.
+    """
     services = Services(audit_input.scenario)
     uses = [
         (caller, mention)
         for caller, mention in list_unknown_hosts(audit_input)
-        if not mention.is_redacted and not find_intended_name(mention.host, caller, services)
+        if not mention.is_redacted and not find_intended_name(mention, caller, services)
+        if mention.host not in unreachable
     ]
     if hosts := list(dict.fromkeys(mention.host for _, mention in uses)):
         places = dict.fromkeys(f"{mention.evidence} in {caller.name}" for caller, mention in uses)

@@ -22,14 +22,24 @@ from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.checks.entry_nodes import list_balancer_assumptions
 from simswarm.analysis.audit.checks.findings import Finding, Key
-from simswarm.analysis.audit.checks.host_names import describe_misspelled_hosts
+from simswarm.analysis.audit.checks.host_names import (
+    describe_loopback_hosts,
+    describe_misspelled_hosts,
+)
 from simswarm.analysis.audit.checks.limitations import explain_limitation
-from simswarm.analysis.audit.checks.readers import describe_doubtful_readers
+from simswarm.analysis.audit.checks.readers import (
+    describe_doubtful_readers,
+    describe_separated_writers,
+    describe_unpinned_jobs,
+    list_separate_files_assumptions,
+)
 from simswarm.analysis.audit.checks.replication import (
+    describe_independent_servers,
     describe_separate_copies,
     list_independence_assumptions,
     list_replication_assumptions,
 )
+from simswarm.analysis.audit.checks.secret_files import describe_missing_secrets
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
 from simswarm.analysis.audit.checks.shutdown import list_job_time_assumptions
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
@@ -41,7 +51,7 @@ from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.fixes.proposing import build_proposals
 from simswarm.analysis.audit.fixes.trials import FixResults, try_proposals
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.report import Entry, Report, summarize_effects
+from simswarm.analysis.audit.report import Entry, Report, Threshold, summarize_effects
 from simswarm.analysis.audit.results import StackResults, prepare_results
 from simswarm.analysis.audit.rounds import ExperimentRunner
 from simswarm.analysis.audit.services.exclusions import find_excluded_services
@@ -173,16 +183,26 @@ class _AuditState:
         doubts = (
             *describe_doubtful_pins(results.setup, losing_data),
             *describe_doubtful_readers(results.setup),
+            *describe_separated_writers(results.setup),
+            *describe_unpinned_jobs(results.setup, audit_input),
             *describe_unmounted_paths(results.setup),
             *describe_separate_copies(results.setup),
+            *describe_independent_servers(results.setup),
             *describe_misspelled_hosts(audit_input),
+            *describe_loopback_hosts(audit_input),
+            *describe_missing_secrets(results.setup),
         )
         effects = summarize_effects(results.setup, results.observations)
         reported = {
             entry.finding.service for entry in entries if entry.finding.check == "data-left-behind"
         }
+        causes = (cause for entry in entries for cause in entry.finding.causes)
+        unreachable = {cause.subject or "" for cause in causes if cause.kind == "unreachable"}
+        failing_on_data = {
+            entry.finding.service for entry in entries if Threshold("data").is_exceeded_by(entry)
+        }
         return Report(
-            name=audit_input.name,
+            name=audit_input.origins[0].given_name or audit_input.name,
             profiles=selected.profiles,
             entries=entries,
             input_assumptions=(
@@ -194,7 +214,7 @@ class _AuditState:
             ),
             routine_assumptions=(
                 *list_routine_assumptions(selected),
-                *list_host_assumptions(audit_input),
+                *list_host_assumptions(audit_input, unreachable),
             ),
             unchecked=(*results.describe_unchecked(), *doubts),
             unchecked_places={
@@ -209,7 +229,8 @@ class _AuditState:
                 *audit_input.comparison_scope,
                 *(f"assumed {count}" for count in audit_input.default_node_counts),
                 *audit_input.missing.list_caveats(selected.profiles),
-                *list_independence_assumptions(results.setup),
+                *list_independence_assumptions(results.setup, failing_on_data),
+                *list_separate_files_assumptions(results.setup),
                 *(() if self.comparison is None else self.comparison.caveats),
             ),
         )

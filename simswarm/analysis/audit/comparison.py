@@ -22,7 +22,6 @@ from simswarm.analysis.audit.checks.deploy import (
     find_moved_mount,
     is_placement_certain,
     is_refusal_certain,
-    is_unallocated,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
 from simswarm.analysis.audit.checks.host_names import check_lost_hosts
@@ -120,6 +119,8 @@ class Comparison:
     """For each finding of the deploy, the acceptances that predate it and so don't apply."""
     regressions: frozenset[Key] = frozenset()
     """The keys of the new findings that undoing the change to their service safely removes."""
+    lasting: frozenset[Key] = frozenset()
+    """The keys of the deploy's data findings that replace a new finding of the stack itself."""
 
     def select_rules(self, key: Key, rules: Sequence[AcceptanceRule]) -> list[AcceptanceRule]:
         """Return the rules that can accept a finding."""
@@ -128,6 +129,10 @@ class Comparison:
     def merge_findings(self) -> dict[Key, Finding]:
         """Return one finding per check and service, the worst first."""
         findings = {**self.findings, **self.deploy_findings}
+        for key in self.lasting:
+            # One acceptance covers both findings, so the reader must see both.
+            cause = f"{findings[key].cause}; and after this deploy, {self.findings[key].message}"
+            findings[key] = replace(findings[key], cause=cause)
         return dict(sorted(findings.items(), key=lambda item: item[1].order))
 
     def replace_proposals(self, proposals: Mapping[Key, Proposal]) -> dict[Key, Proposal]:
@@ -142,6 +147,8 @@ class Comparison:
             elif proposal.is_limitation and key in self.regressions:
                 result[key] = Proposal(_UNDO)
         for key, text in self.advice.items():
+            if key in self.lasting:
+                text += f"; if you keep the change: {proposals[key].description}"
             result[key] = Proposal(text, pin=proposals[key].pin if key in proposals else None)
         return result
 
@@ -204,6 +211,11 @@ def compare_versions(
         tuple(unchecked),
         inherited,
         frozenset(_find_regressions(old, new) - known),
+        frozenset(
+            key
+            for key in deploy_findings.keys() - known
+            if key in findings and findings[key].severity == "data"
+        ),
     )
 
 
@@ -399,7 +411,7 @@ def _describe_unclear_results(transition: Transition, observation: Observation) 
             continue
         if effect.pending and not is_placement_certain(transition, change.after):
             yield f"{_DEPLOY}: {name}: {effect.pending}; describe your nodes with --on"
-        elif effect.pending or is_unallocated(effect):
+        elif effect.pending or effect.is_unallocated:
             # The stuck update may be known or accepted, and then fails nothing by itself.
             if risk := _describe_risk_to_data(change, is_old_unknown=False):
                 yield f"whether {name} keeps its data in {_DEPLOY}: {risk}, and its update is stuck"

@@ -270,6 +270,10 @@ def _list_incomplete_cells(setup: Setup, observations: Observations) -> Iterator
             continue
         has_result = observation is not None and not observation.incomplete_reason
         match experiment:
+            case Crash(seed=seed) if (
+                seed != setup.seed and observation and not observation.has_begun
+            ):
+                pass  # The same nodes have failed with the seed with which the stack starts.
             case Crash() if not has_result:
                 yield from ((name, column) for name in setup.profiles)
             case Release(service) if not has_result:

@@ -22,7 +22,9 @@ from simswarm.analysis.audit.experiments.kinds import (
 )
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.planning import (
+    FIRST_DEPLOY_SEEDS,
     START_TIMES,
+    has_contested_room,
     list_crashes_after_patch,
     list_experiments,
     list_patch_retries,
@@ -90,8 +92,7 @@ class ExperimentRunner:
         Return False if no baseline could be established, so that no experiment can run.
         """
         while results.setup.profiles:
-            self.run(results, [Baseline()])
-            baseline = results.observations.pop(Baseline())
+            baseline = self._start_stack(results)
             failing = {
                 name: NO_ELIGIBLE_NODE
                 for name, profile in results.setup.profiles.items()
@@ -108,7 +109,7 @@ class ExperimentRunner:
                 return False
             results.never_running += build_findings(results.setup, {Baseline(): baseline})
             lines = {
-                name: f"{name}, since it never runs: "
+                name: f"{name}, since {_describe_missing_tasks(baseline, name)}: "
                 + _explain_shortage(results.setup, baseline, name, why)
                 for name, why in failing.items()
             }
@@ -116,6 +117,27 @@ class ExperimentRunner:
             results.unchecked += lines.values()
             results.setup = build_setup(results.setup.audit_input.without_services(failing))
         return False
+
+    def _start_stack(self, results: StackResults) -> Observation:
+        """Run the baseline, with further seeds if tasks may merely have lost a race for capacity.
+
+        The first seed with which the stack starts becomes the seed of the other experiments.
+        """
+        self.run(results, [Baseline()])
+        first, setup = results.observations.pop(Baseline()), results.setup
+        pending = [
+            setup.profiles[name] for name, effect in first.services.items() if effect.pending
+        ]
+        may_fit = bool(pending) and all(profile.nodes for profile in pending)
+        if first.has_begun or not may_fit or not has_contested_room(setup):
+            return first
+        for seed in FIRST_DEPLOY_SEEDS[1:]:
+            job = build_job(replace(setup, seed=seed), Baseline())
+            self._jobs.run([job])
+            if self._jobs.observations[job].has_begun:
+                results.setup = replace(setup, seed=seed)
+                return self._jobs.observations[job]
+        return first
 
     def run(self, results: StackResults, experiments: Iterable[Experiment]) -> None:
         """Run experiments in parallel, and record their observations in the given order.
@@ -137,6 +159,12 @@ class ExperimentRunner:
         job = transition.build_job()
         self._jobs.run([job])
         return self._jobs.observations[job]
+
+
+def _describe_missing_tasks(baseline: Observation, service: str) -> str:
+    effect = baseline.services.get(service)
+    runs_partly = effect is not None and not effect.is_down
+    return "not all of its tasks start" if runs_partly else "it never runs"
 
 
 def _explain_shortage(setup: Setup, baseline: Observation, service: str, observed: str) -> str:

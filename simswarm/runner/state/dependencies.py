@@ -74,6 +74,19 @@ def find_broken_dependency(view: ClusterView, service: str) -> str:
     return reason
 
 
+def find_unmet_needs(view: ClusterView, service: str) -> list[str]:
+    """Return the names in a service's `needs` that no usable service responds to."""
+    application = view.applications.get(service)
+    return [
+        name
+        for name in (() if application is None else application.needs)
+        if all(
+            _explain_unavailable_callee(view, callee, None, (service,))
+            for callee in _resolve_callees(view, service, Call(to=name))
+        )
+    ]
+
+
 def find_isolated_nodes(view: ClusterView, service: str) -> list[str]:
     """Return a service's nodes if each is cut off from most other nodes, or else an empty list."""
     if not view.has_network_faults:

@@ -162,7 +162,7 @@ def _format_name(view: ClusterView, service: ServiceFacts, task: Task) -> str:
     return f"{service.name}.{place}"
 
 
-def _find_exhausted_network(view: ClusterView, task: Task) -> Network | None:
+def find_exhausted_network(view: ClusterView, task: Task) -> Network | None:
     """Return a network in which the task needs an address and none is free, if there is one."""
     needed = [reference.target for reference in task.spec.networks]
     endpoint = view.committed.services[task.service_id].service.endpoint
@@ -175,7 +175,7 @@ def _describe_state(view: ClusterView, task: Task, causes: Mapping[str, str]) ->
     """Describe a task's state: `has failed on w1 (task: non-zero exit (1))`."""
     status, node = task.status, view.committed.node_name(task.node_id)
     why = status.error or causes.get(task.id, "")
-    if status.state is TaskState.NEW and (network := _find_exhausted_network(view, task)):
+    if status.state is TaskState.NEW and (network := find_exhausted_network(view, task)):
         why = f"network {network.spec.name} has no free address"
     state = _ENDED.get(status.state, f"is {STATE_NAMES[status.state]}")
     state += f" on {node}" if node else ""

@@ -17,9 +17,9 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.polling import SOCKET_HINT, Poller, Polling, list_task_networks
 from simswarm.scenario.services import KnownService, Services
 from simswarm.scenario.traefik.backends import (
-    PORT_LABEL_HINT,
     Discovered,
     Ignored,
+    find_missing_port,
     lacks_port_label,
     list_unknown_labels,
     select_traefik_labels,
@@ -281,9 +281,9 @@ def _check_labels(service: KnownService, polling: Polling) -> Iterator[TraefikMi
         yield TraefikMistake(
             "W243", service, _LABELS, message, did_you_mean(label, valid) or "remove it"
         )
-    if lacks_port_label(spec):
-        message = f"Traefik ignores '{name}': it has no port label"
-        yield TraefikMistake("W243", service, _LABELS, message, PORT_LABEL_HINT)
+    if lacks_port_label(spec) and (missing := find_missing_port(spec)):
+        message = f"Traefik ignores '{name}': {missing.reason}"
+        yield TraefikMistake("W243", service, _LABELS, message, missing.hint)
 
 
 def _check_networks(
@@ -310,7 +310,7 @@ def _check_networks(
     ]
     if named is not None and named not in shared:
         message = f"Traefik uses the network '{named}' for '{name}', but isn't attached to it"
-        hint = f"name a network that both use: {', '.join(usable)}"
+        hint = f"name a network that both use: {', '.join(map(repr, usable))}"
         yield TraefikMistake("W241", service, _LABELS, message, hint, failing_proxy)
         return
     if named is not None:
@@ -321,6 +321,8 @@ def _check_networks(
     if shared == list(service.names):
         failing_proxy = None  # Only the ingress network is in doubt.
     hint = f"set traefik.{provider.label_groups[0]}.network={example} in deploy.labels"
+    if proxy is not None and len(usable) > 1:
+        hint += f" ({' or '.join(map(repr, usable[1:]))} would work too)"
     if wanted == ANY_NETWORK:
         message = f"Traefik picks one of the networks of '{name}' at random: {', '.join(networks)}"
         if provider.swarm == "unknown":

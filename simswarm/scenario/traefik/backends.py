@@ -10,10 +10,14 @@ from simswarm.scenario.traefik.settings import Provider, is_true
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.specs import EndpointMode, ServiceSpec
 
-PORT_LABEL_HINT = "add traefik.http.services.NAME.loadbalancer.server.port to deploy.labels"
+PORT_LABEL_HINT = (
+    "add traefik.http.services.NAME.loadbalancer.server.port to deploy.labels, and likewise for "
+    "any TCP or UDP router"
+)
 
 _ROUTER_OR_SERVICE = re.compile(r"traefik\.(http|tcp|udp)\.(routers|services)\.")
-_PORT = re.compile(r"traefik\.(http|tcp|udp)\.services\..+\.loadbalancer\.server\.(port|url)")
+_LOAD_BALANCER = re.compile(r"traefik\.(http|tcp|udp)\.services\.(.+)\.loadbalancer\.")
+_PORT = re.compile(rf"{_LOAD_BALANCER.pattern}server\.(port|url)")
 _VERSION_1_PORT = re.compile(r"traefik\.([^.]+\.)?port")
 _PROVIDER_KEYS = ("network", "lbswarm", "allownonrunning")
 
@@ -46,16 +50,37 @@ def select_traefik_labels(labels: Labels) -> dict[str, str]:
     return {key.lower(): value for key, value in labels if key.lower().startswith("traefik.")}
 
 
-def has_port_label(spec: ServiceSpec) -> bool:
-    """Return True if a service's labels give the port to which Traefik connects."""
-    return any(map(_PORT.fullmatch, select_traefik_labels(spec.labels)))
+def find_missing_port(spec: ServiceSpec) -> Ignored | None:
+    """Return the reason and the fix if a service's labels lack a port that Traefik needs.
+
+    Each load balancer needs its own port, and each protocol in use has at least one load balancer.
+    If one port is missing, Traefik drops the routers of all protocols.
+    """
+    labels = select_traefik_labels(spec.labels)
+    protocols = {match[1] for match in map(_ROUTER_OR_SERVICE.match, labels) if match}
+    if not protocols or any(key.startswith("traefik.http.middlewares.") for key in labels):
+        protocols.add("http")
+    balancers = {(match[1], match[2]) for match in map(_LOAD_BALANCER.match, labels) if match}
+    with_port = {(match[1], match[2]) for match in map(_PORT.fullmatch, labels) if match}
+    unnamed = protocols - {protocol for protocol, _ in balancers}
+    missing = sorted((balancers - with_port) | {(protocol, "NAME") for protocol in unnamed})
+    if not missing:
+        return None
+    reason = "it has no port label"
+    if with_port:
+        protocol, name = missing[0]
+        reason += f" for {protocol.upper()}"
+        if protocol not in unnamed:
+            reason += f" service '{name}'"
+    keys = (f"traefik.{kind}.services.{name}.loadbalancer.server.port" for kind, name in missing)
+    return Ignored(reason, f"add {' and '.join(keys)} to deploy.labels")
 
 
 def lacks_port_label(spec: ServiceSpec) -> bool:
-    """Return True if a service has Traefik's labels, but no version finds a port among them."""
+    """Return True if a service has Traefik's labels, but no version finds its ports among them."""
     labels = select_traefik_labels(spec.labels)
-    has_port = has_port_label(spec) or any(map(_VERSION_1_PORT.fullmatch, labels))
-    return bool(labels) and not has_port
+    has_ports = find_missing_port(spec) is None or any(map(_VERSION_1_PORT.fullmatch, labels))
+    return bool(labels) and not has_ports
 
 
 def list_unknown_labels(provider: Provider, spec: ServiceSpec) -> dict[str, list[str]]:
@@ -105,9 +130,7 @@ def _find_exclusion(
     if not matches_constraints(provider.constraints, dict(spec.labels)):
         return Ignored("its labels don't match the provider's constraints")
     # Swarm doesn't report the ports that an image exposes, so Traefik has no default.
-    if provider.swarm == "enabled" and not has_port_label(spec):
-        return Ignored("it has no port label", PORT_LABEL_HINT)
-    return None
+    return find_missing_port(spec) if provider.swarm == "enabled" else None
 
 
 def _read_provider_labels(provider: Provider, spec: ServiceSpec, labels: dict[str, str]) -> Backend:

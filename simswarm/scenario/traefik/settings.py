@@ -59,6 +59,12 @@ class Provider(Value, frozen=True):
     """True if routes can also come from a file or a key-value store."""
     invalid_option: str = ""
     """An option of another major version, with which Traefik refuses to start."""
+    name: str = "swarm"
+    """The Swarm provider's name in references such as `auth@swarm`; `docker` in Traefik 2."""
+    entry_points: tuple[str, ...] = ()
+    """The lowercase names of the entry points, or empty if none is visible."""
+    has_version_3_rules: bool = False
+    """True if rules are known to have the syntax of Traefik 3 by default."""
 
 
 def is_true(value: str) -> bool:
@@ -97,6 +103,7 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
     # A tag such as `3.2` stands for the latest release that begins with these numbers.
     is_old = is_swarm_mode or version < _FIRST_WITH_SWARM_LABELS[: len(version)]
     host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", own.get("endpoint", ""))
+    entry_points = {key.split(".")[1] for key in options if key.startswith("entrypoints.")}
     return Provider(
         swarm=swarm,
         interval=_parse_interval(own.get("refreshseconds") or own.get("swarmmoderefreshseconds")),
@@ -110,6 +117,9 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
         reads_containers=has_docker and not is_swarm_mode,
         has_other_providers=has_others,
         invalid_option=_find_invalid_option(options, version),
+        name="docker" if is_swarm_mode else "swarm",
+        entry_points=tuple(sorted(entry_points)),
+        has_version_3_rules=has_swarm and options.get("core.defaultrulesyntax") != "v2",
     )
 
 

@@ -348,13 +348,23 @@ def reserving(memory, **keys):
     return web(deploy={"resources": {"reservations": {"memory": memory}}, **keys})
 
 
-def on_subnet(network):
-    networks = {network: {"ipam": {"config": [{"subnet": "10.9.0.0/24"}]}}}
-    return web(networks=[network]) | {"networks": networks}
+def on_subnet(network, subnet="10.9.0.0/24", replicas=1):
+    networks = {network: {"ipam": {"config": [{"subnet": subnet}]}}}
+    return web(networks=[network], deploy={"replicas": replicas}) | {"networks": networks}
 
 
 STUCK = {
     "renamed network": (on_subnet("front"), on_subnet("back"), "same subnet"),
+    "renamed network with more tasks": (
+        on_subnet("front"),
+        on_subnet("back", replicas=3),
+        "same subnet",
+    ),
+    "full network": (
+        on_subnet("front", "10.9.0.0/29"),
+        on_subnet("front", "10.9.0.0/29", replicas=8),
+        "front has no free address",
+    ),
     "global": (web(), web(deploy={"mode": "global"}), "mode change is not allowed"),
     "job": (web(), web(deploy={"mode": "replicated-job"}), "mode change is not allowed"),
     "no such label": (web(), web(on=["node.labels.web == true"]), "constraints not satisfied"),

@@ -275,5 +275,5 @@ def test_the_commands_for_a_single_stack_use_its_given_name(capsys):
     output = "".join(capsys.readouterr())
     assert "-c fixes.yml prod\n" in output
     assert "desired-state=running prod_db " in output
-    assert "simswarm audit prod=wiki/stack.yml,fixes.yml\n" in output
+    assert "simswarm audit prod=wiki/stack.yml,fixes.yml --nodes 2\n" in output
     assert "STACK" not in output + Path("fixes.yml").read_text()

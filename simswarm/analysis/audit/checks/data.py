@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.context import Context, list_node_assumptions
+from simswarm.analysis.audit.checks.doubtful_pins import find_ambiguous_labels
 from simswarm.analysis.audit.experiments.expectations import expect_data_kept
 from simswarm.analysis.audit.experiments.kinds import (
     PARTITION_TIME,
@@ -55,7 +56,7 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         yield from _check_other_writers(context, profile, effect)
     if is_deploy and (weakness := _check_shared_directory(context, profile)):
         yield weakness
-    elif is_deploy and effect.peak_tasks > profile.tasks == 1 and _may_share_files(profile):
+    elif is_deploy and effect.peak_tasks > profile.tasks == 1 and may_share_files(profile):
         cause = "with start-first, the new task starts while the old one still writes"
         if _has_only_local_data(profile) and len(profile.nodes) > 1:
             cause += "; the damage needs both on one node, which nothing prevents"
@@ -68,7 +69,7 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         )
 
 
-def _may_share_files(profile: Profile) -> bool:
+def may_share_files(profile: Profile) -> bool:
     """Return True if two tasks of a service can open files that only one of them may use."""
     is_separated = _has_only_local_data(profile) and get_max_tasks_per_node(profile.spec) == 1
     return profile.storage.is_exclusive and not is_separated
@@ -90,6 +91,8 @@ def _report_missing_volume(profile: Profile) -> Weakness:
         used, mounted = data.unmounted[0].path, data.mounted[0].path
         message = f"{name} stores its data in {used}, but its volume is at {mounted}"
         cause = "the data is on no volume of the service, so each new task starts empty"
+        if data.image.refuses_other_versions:  # PostgreSQL 18 detects a mount at its old path.
+            cause += ", or refuses to start"
     expectation = _expect_same_container(name)
     assumptions: tuple[str, ...] = ()
     if data.image.needs_volume:
@@ -239,6 +242,10 @@ def _report_data_loss(context: Context, profile: Profile) -> Weakness:
             f"{name} starts without its data: {', '.join(map(str, data))}",
             _RESCHEDULING_CAUSE,
         )
+        if labels := find_ambiguous_labels(context.setup, profile):
+            nodes = profile.eligible_nodes
+            matched = f"{len(nodes)} nodes ({', '.join(nodes)})"
+            cause = f"{' and '.join(labels.values())} matches {matched}, so {cause}"
         assumptions = list_node_assumptions(context, profile)
         if profile.absent_nodes and len(profile.nodes) <= profile.tasks:
             assumptions = (f"{' or '.join(profile.absent_nodes)} becomes available again",)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from simswarm.analysis.audit.checks.context import is_lack_of_room_certain
 from simswarm.analysis.audit.checks.data_access import check_data_access, is_now_read_only
 from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, Loss
-from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
+from simswarm.analysis.audit.checks.doubtful_pins import advise_on_further_node, warn_of_more_room
 from simswarm.analysis.audit.checks.persistence import check_persistence
 from simswarm.analysis.audit.checks.releases import (
     advise_on_stuck_update,
@@ -43,6 +43,7 @@ from simswarm.scenario.data_changes import (
     is_volume_redefined,
 )
 from simswarm.scenario.service_data import DataDirectory
+from simswarm.worlds.sim.machine.known_images import parse_major_version
 
 _REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
 _ERROR_PREFIX = re.compile(r"Error response from daemon: |rpc error: code = \w+ desc = ")
@@ -74,8 +75,8 @@ def check_deploy(
         if effect.pending:
             if is_placement_certain(transition, change.after):
                 yield _report_stuck_update(change, effect, fits=name in fitting)
-        elif is_unallocated(effect):
-            yield _report_unallocated_task(name)
+        elif effect.is_unallocated:
+            yield _report_unallocated_task(name, effect)
         elif not observation.refusal:
             yield from _check_data(transition, change, effect)
             yield from _check_quorum(transition, change, effect)
@@ -103,11 +104,6 @@ def is_refusal_certain(transition: Transition, error: str) -> bool:
     versions = transition.old.audit_input, transition.new.audit_input
     kinds = {file.kind for version in versions for file in version.missing.files}
     return bool(error) and not any(f"failed to update {kind}" in error for kind in kinds)
-
-
-def is_unallocated(effect: Effect) -> bool:
-    """Return True if a task never leaves the state `new`, in which it waits for its addresses."""
-    return effect.shortage.endswith(" is new")
 
 
 def is_placement_certain(transition: Transition, profile: Profile) -> bool:
@@ -163,10 +159,14 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
     keys: tuple[str, ...]
     if not change.after.nodes:
         keys, advice = CONSTRAINTS_KEY, "label a node before the deploy, or correct the constraint"
+    elif change.leaves_old_server_running and fits:
+        keys = ("deploy",)
+        advice = f"{_advise_on_old_server(change)}; with room for both, they can damage the data"
     elif change.after.starts_first and fits:
         keys, advice = UPDATE_KEY, advise_on_stuck_update(change.after)
     else:
-        keys, advice = ("deploy",), "add a node for the tasks, or lower what they need"
+        keys = ("deploy",)
+        advice = f"{advise_on_further_node(change.after)}, or lower what the tasks need"
         advice += warn_of_more_room(change.after)
     weakness = Weakness(
         "update-stuck",
@@ -178,15 +178,20 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
     return DeployWeakness(name, weakness, advice)
 
 
-def _report_unallocated_task(name: str) -> DeployWeakness:
+def _report_unallocated_task(name: str, effect: Effect) -> DeployWeakness:
+    cause = "a new task gets no address, as happens if another network has the same subnet"
+    advice = "use a free subnet, or remove the old network first"
+    if effect.full_network:
+        cause = f"a new task gets no address: network {effect.full_network} has no free address"
+        advice = "use a network with a new name and a larger subnet, or run fewer tasks at once"
     weakness = Weakness(
         "update-stuck",
         f"this deploy of {name} never completes",
-        "a new task gets no address, as happens if another network has the same subnet",
+        cause,
         ("networks",),
         expectation={"converged": {"service": name, "after": FAULT}},
     )
-    return DeployWeakness(name, weakness, "use a free subnet, or remove the old network first")
+    return DeployWeakness(name, weakness, advice)
 
 
 # ── data ─────────────────────────────────────────────────────────────────────────────────────
@@ -233,6 +238,11 @@ def find_all_data_risks(change: Change) -> list[DataRisk]:
     if has_verdict or _find_abandoned_directory(change):
         # A vaguer doubt would repeat the reason, and remain after the finding is accepted.
         general = [risk for risk in general if isinstance(risk, Caveat)]
+    if any(isinstance(risk, Caveat) for risk in specific):
+        general = [
+            Caveat(f"apart from that, {risk.assumption}") if isinstance(risk, Caveat) else risk
+            for risk in general
+        ]
     return [*specific, *general, *check_added_tasks(change), *_check_mount_targets(change)]
 
 
@@ -303,6 +313,13 @@ def describe_moved_mounts(transition: Transition) -> Iterator[str]:
             yield f"assumed: the new version of {name} no longer expects its data at {moved.path}"
 
 
+def _needs_dump_and_restore(change: Change) -> bool:
+    """Return True if the new server would refuse the old files even at their old path."""
+    images = (profile.spec.task.container.image for profile in (change.before, change.after))
+    majors = set(map(parse_major_version, images)) - {None}
+    return change.after.storage.data.image.refuses_other_versions and len(majors) > 1
+
+
 def _report_abandoned_directory(
     transition: Transition, change: Change, effect: Effect, old: DataDirectory
 ) -> DeployWeakness:
@@ -316,6 +333,8 @@ def _report_abandoned_directory(
     if new is not None and new.path != old.path:
         cause = f"the new version keeps its data in {new.path} instead of {old.path}"
         advice = f"keep the old path, or stop {change.before.name} and migrate the data first"
+        if _needs_dump_and_restore(change):
+            advice = "keep the old version, or dump the data and restore it into the new one"
     elif new is None and old.location.mount in change.after.spec.task.container.mounts:
         cause = f"the {where} is still mounted, but the new version keeps no data in {old.path}"
     elif new is None or new.location.scope == "container":
@@ -455,5 +474,9 @@ def _report_two_servers(transition: Transition, change: Change) -> DeployWeaknes
         assumptions=(f"{old} is still running at the time of the deploy",),
         expectation=expect_data_kept(transition.new, Deploy(), new),
     )
-    advice = f"remove {old} (docker service rm), and wait until it has stopped before the deploy"
-    return DeployWeakness(new, weakness, advice)
+    return DeployWeakness(new, weakness, _advise_on_old_server(change))
+
+
+def _advise_on_old_server(change: Change) -> str:
+    old = change.before.name
+    return f"remove {old} (docker service rm), and wait until it has stopped before the deploy"

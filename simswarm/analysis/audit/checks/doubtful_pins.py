@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator
 
 from simswarm.analysis.audit.checks.context import has_assumed_nodes
@@ -10,6 +11,7 @@ from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.swarm.model.constraints import Subject, node_matches, parse, satisfies
 
+_REQUIRED_LABEL = re.compile(r"\s*node\.labels\.([^\s=!]+)\s*==.*")
 _EXCLUDED = "which its constraints exclude; pin it to that node, or move the data before the deploy"
 
 
@@ -49,6 +51,22 @@ def _is_confined_by_assumed_platforms(setup: Setup, profile: Profile) -> bool:
     if audit_input.is_cluster_known or len(profile.nodes) != 1 or has_assumed_nodes(setup, profile):
         return False
     return _count_nodes_ignoring(setup, profile, Subject.OS, Subject.ARCHITECTURE) > 1
+
+
+def find_ambiguous_labels(setup: Setup, profile: Profile) -> dict[str, str]:
+    """Return the label constraints of a single task that several known nodes satisfy, by label."""
+    is_known = setup.audit_input.has_known_nodes(profile.spec)
+    if not (is_known and profile.tasks == 1 and profile.may_move):
+        return {}
+    matches = map(_REQUIRED_LABEL.fullmatch, profile.spec.task.placement.constraints)
+    return {match[1]: match[0].strip() for match in matches if match}
+
+
+def advise_on_further_node(profile: Profile) -> str:
+    """Return the advice to add a node, unless that would undo the pin of a service with data."""
+    if profile.storage.local and profile.tasks == 1 and len(profile.eligible_nodes) == 1:
+        return "make room on the node with its data"
+    return "add an eligible node"
 
 
 def warn_of_more_room(profile: Profile) -> str:

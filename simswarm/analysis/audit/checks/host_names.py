@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import chain
 from string import digits
@@ -13,12 +14,17 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.transition import Transition
 from simswarm.analysis.audit.experiments.weakness import Weakness
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.scenario.host_names import Mention
-from simswarm.scenario.inference import find_used_hosts
+from simswarm.scenario.host_names import Mention, find_host_mentions
+from simswarm.scenario.inference import find_service_references, find_used_hosts
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.reachability import find_required_hosts, find_unknown_hosts
+from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.networks import extract_service_name
+from simswarm.worlds.sim.machine.known_images import find_known_image
+
+_LOOPBACK = ("localhost", "127.0.0.1")
+_DATABASE_HOST = re.compile(r"(?i).*(DB|DATABASE|PG|POSTGRES|MYSQL)_*HOST")
 
 
 class _BrokenCall(NamedTuple):
@@ -48,15 +54,54 @@ def list_unknown_hosts(audit_input: AuditInput) -> Iterator[tuple[KnownService, 
                     yield caller, mention
 
 
-def find_intended_name(host: str, caller: KnownService, services: Services) -> str | None:
-    """Return the name or alias of another service that an unknown host seems to misspell."""
+def find_intended_name(mention: Mention, caller: KnownService, services: Services) -> str | None:
+    """Return the name or alias of another service that an unknown host seems to be meant for."""
     names = {
         name
         for service in services
         if service.name != caller.name
         for name in (service.short_name.lower(), *chain.from_iterable(service.names.values()))
     }
-    return next((name for name in sorted(names) if _is_misspelling(host.lower(), name)), None)
+    for name in sorted(names):
+        if _is_misspelling(mention.host.lower(), name):
+            return name
+    for service in services:
+        is_neighbor = service.stack == caller.stack or service.shares_network(caller)
+        if service.name != caller.name and is_neighbor and _is_meant(mention, service, services):
+            return service.short_name if service.stack == caller.stack else service.name
+    return None
+
+
+def _is_meant(mention: Mention, service: KnownService, services: Services) -> bool:
+    """Return True if a host is named after a service's server program, or fits an unused one."""
+    data = find_service_data(service.name, service.spec.task.container, None)
+    image = data.image
+    if not data.runs_server or image.holds in (None, "nothing"):
+        return False
+    programs = (name.rpartition("/")[2] for name in image.names)
+    # A scheme can have several parts, as in `jdbc:postgresql` and `postgresql+asyncpg`.
+    scheme = re.split("[+:]", mention.address.lower().rpartition("://")[0])
+    if mention.host.lower() in (*programs, *image.protocols):
+        return True
+    has_port = image.port is not None and mention.address.endswith(f":{image.port}")
+    has_scheme = any(part in image.protocols for part in scheme)
+    has_key = image.holds == "database" and bool(_DATABASE_HOST.fullmatch(mention.place))
+    is_loopback = mention.host.lower() in _LOOPBACK
+    return (has_port or has_scheme or (has_key and is_loopback)) and not _has_clients(
+        service, services
+    )
+
+
+def _has_clients(server: KnownService, services: Services) -> bool:
+    """Return True if an application refers to a server; exporters and backups don't count."""
+    for service in services:
+        image = find_known_image(service.spec.task.container.image)
+        is_tool = image.is_tool or image.calls_nothing or "backup" in service.short_name
+        if service is not server and not is_tool:
+            for mention in find_service_references(service.spec, services):
+                if server in services.find_meant_by_caller(mention.host, service):
+                    return True
+    return False
 
 
 def _is_misspelling(host: str, name: str) -> bool:
@@ -70,17 +115,38 @@ def _is_misspelling(host: str, name: str) -> bool:
 
 
 def describe_misspelled_hosts(audit_input: AuditInput) -> Iterator[str]:
-    """Yield a "not checked" line for each unknown host that is almost the name of a service."""
+    """Yield a "not checked" line for each unknown host that seems to be meant for a service."""
     services = Services(audit_input.scenario)
     places: dict[tuple[str, str], list[str]] = {}
     for caller, mention in list_unknown_hosts(audit_input):
-        if not mention.is_redacted and (name := find_intended_name(mention.host, caller, services)):
+        if not mention.is_redacted and (name := find_intended_name(mention, caller, services)):
             places.setdefault((mention.host, name), []).append(f"{mention.place} of {caller.name}")
     for (host, name), uses in places.items():
         yield (
             f"whether '{host}' resolves ({', '.join(uses)}): it names no service; did you mean "
             f"'{name}'? If not, list the real calls under applications.SERVICE.calls"
         )
+
+
+def describe_loopback_hosts(audit_input: AuditInput) -> Iterator[str]:
+    """Yield a "not checked" line for each service that looks for an unused server on localhost."""
+    services = Services(audit_input.scenario)
+    for caller in services:
+        container = caller.spec.task.container
+        has_own_server = find_known_image(container.image).holds in ("database", "store")
+        is_declared = _get_declared_hosts(audit_input, caller) is not None
+        if has_own_server or is_declared or not caller.names:  # the latter: on the host network
+            continue
+        for mention in find_host_mentions(container):
+            if mention.host.lower() not in _LOOPBACK:
+                continue
+            others = (service for service in services if service.stack == caller.stack)
+            if server := next((one for one in others if _is_meant(mention, one, services)), None):
+                yield (
+                    f"whether {caller.name} reaches {server.name} ({mention.evidence}): in a "
+                    f"container, that is the container itself; did you mean '{server.short_name}'?"
+                )
+                break
 
 
 def describe_ambiguous_hosts(setup: Setup) -> Iterator[str]:

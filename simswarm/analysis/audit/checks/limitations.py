@@ -8,6 +8,7 @@ finding is actionable, even if the user has to write the change.
 from __future__ import annotations
 
 from simswarm.analysis.audit.checks.findings import Finding
+from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.experiments.kinds import Release
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
@@ -32,6 +33,8 @@ def explain_limitation(setup: Setup, finding: Finding) -> str | None:
     if profile is None:
         return None
     match finding.check:
+        case _ if finding.severity == "outage" and finding.cause.startswith(NEEDS_FAILED_SERVICE):
+            return None
         case "quorum" if not isinstance(finding.experiment, Release):
             return _explain_lost_quorum(setup, profile)
         case "single-node" | "single-zone" | "patching" if finding.severity == "outage":
@@ -76,6 +79,9 @@ def _explain_node_dependence(setup: Setup, finding: Finding, profile: Profile) -
     """Return the reason why a service's placement constraints can't be relaxed, if there is one."""
     if len(setup.nodes) == 1:
         return _ONLY_NODE
+    # The downtime of a member is that of its quorum, which may depend on another member's node.
+    if len(profile.quorum) > 1 and (reason := _explain_lost_quorum(setup, profile)):
+        return reason
     storage, task = profile.storage, profile.spec.task
     down = f"down while the {'zone' if finding.check == 'single-zone' else 'node'}"
     if len(setup.nodes) < _QUORUM_SIZE and not task.placement.constraints:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.analysis.audit.checks.context import Context
+from simswarm.analysis.audit.checks.context import Context, Observations
 from simswarm.analysis.audit.experiments.kinds import Baseline, Crash, MemoryTest, Patch, Release
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.oom_kills import OomKill
@@ -56,6 +56,17 @@ def list_memory_tests(setup: Setup, fault_free: Observation) -> Iterator[MemoryT
     for name, profile in setup.profiles.items():
         if profile.starts_first and get_peak_memory(setup.audit_input.scenario, profile.spec):
             yield MemoryTest(Release(name, "good"))
+
+
+def describe_masked_memory_tests(setup: Setup, observations: Observations) -> Iterator[str]:
+    """Yield a "not checked" line if kills without a fault can hide those that a fault causes."""
+    fault_free = observations.get(MemoryTest())
+    if fault_free is not None and fault_free.oom_kills and _may_fill_node(setup):
+        killed = ", ".join(dict.fromkeys(kill.service for kill in fault_free.oom_kills))
+        yield (
+            "the memory usage after node failures, maintenance and deploys, since tasks of "
+            f"{killed} are killed even without a fault"
+        )
 
 
 def check_memory(context: Context, test: MemoryTest) -> Iterator[tuple[str, Weakness]]:

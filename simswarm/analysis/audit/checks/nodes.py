@@ -20,7 +20,6 @@ from simswarm.analysis.audit.experiments.weakness import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.model.audit import Check
-from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 
@@ -62,16 +61,16 @@ def check_crash_impact(
         return None
     if effect.pending:
         message = f"{name} can't replace its tasks while {crash.description} is down"
+        if effect.is_down:
+            message += "; it is down until that node returns"
+        elif not effect.down:
+            message += "; its other tasks keep serving"
         converged = {"converged": {"service": name, "after": FAULT}}
         keys = "deploy", "resources"
         return Weakness("no-room", message, effect.pending, keys, expectation=converged)
     if effect.shortage and may_not_restart(profile):
         return report_not_restarted(context, profile, effect, "is lost in a node failure")
-    return (
-        _report_failover_downtime(context, crash, profile, compute_downtime(effect))
-        if effect.down
-        else None
-    )
+    return _report_failover_downtime(context, crash, profile, effect) if effect.down else None
 
 
 def _report_single_failure_domain(context: Context, crash: Crash, profile: Profile) -> Weakness:
@@ -86,14 +85,17 @@ def _report_single_failure_domain(context: Context, crash: Crash, profile: Profi
 
 
 def _report_failover_downtime(
-    context: Context, crash: Crash, profile: Profile, seconds: float
+    context: Context, crash: Crash, profile: Profile, effect: Effect
 ) -> Weakness:
     name, check = profile.name, _classify_replica_loss(crash, profile)
+    seconds = compute_downtime(effect)
     length = "indefinitely" if seconds == INDEFINITE else f"for {format_seconds(seconds)}"
     message = f"{name} is down {length} when {crash.description} fails"
     cause = "Swarm may place all tasks of the service there, creating a single point of failure"
-    if needed := _find_failed_needs(context, name):
-        cause = f"{NEEDS_FAILED_SERVICE}: {', '.join(needed)} (applications.{name}.needs)"
+    if effect.failed_needs:
+        cause = _explain_failed_needs(name, effect)
+        if seconds == INDEFINITE:  # More replicas would need the same service.
+            check = "single-zone" if crash.domain else "single-node"
     elif check == "single-replica":
         usual = _compute_downtime_without_election(context, name)
         downtime = f"{format_seconds(seconds)} after a node failure"
@@ -108,18 +110,14 @@ def _report_failover_downtime(
     return Weakness(check, message, cause, REPLICAS_KEY, seconds, list_start_assumptions(profile))
 
 
-def _find_failed_needs(context: Context, name: str) -> list[str]:
-    """Return the services that a service needs, and that were down in this experiment too."""
-    scenario, effects = context.setup.audit_input.scenario, context.observation.services
-    if name not in scenario.applications:
-        return []
-    services = Services(scenario)
-    needed = (
-        service.name
-        for host in scenario.applications[name].needs
-        for service in services.find_preferring_exact_name(host)
-    )
-    return [other for other in needed if other in effects and effects[other].down]
+def _explain_failed_needs(name: str, effect: Effect) -> str:
+    cause = f"{NEEDS_FAILED_SERVICE}: {', '.join(effect.failed_needs)} (applications.{name}.needs)"
+    if effect.is_down and effect.has_unbound_tasks:
+        cause += (
+            "; an election then interrupts the start of its new tasks, which stay out of DNS and "
+            "the load balancer until `docker service update --force` (moby#35508)"
+        )
+    return cause
 
 
 def _compute_downtime_without_election(context: Context, name: str) -> float:
@@ -157,10 +155,16 @@ def check_maintenance(context: Context, profile: Profile, effect: Effect) -> Wea
     """Return the weakness of a service that rolling maintenance has revealed, if any."""
     if context.observation.incomplete_reason and effect.shortage and may_not_restart(profile):
         return report_not_restarted(context, profile, effect, "is moved during maintenance")
+    if effect.is_down and effect.failed_needs and effect.has_unbound_tasks:
+        message = f"{profile.name} stays down after rolling maintenance"
+        return Weakness("patching", message, _explain_failed_needs(profile.name, effect))
     if effect.is_down or not effect.down:
         return None
     state = _describe_lost_quorum(profile) if profile.quorum else f"{profile.name} is down"
     message = f"{state} for {format_seconds(effect.down)} during rolling maintenance"
+    if effect.failed_needs and len(profile.nodes) > 1:
+        cause = _explain_failed_needs(profile.name, effect)
+        return Weakness("patching", message, cause, REPLICAS_KEY, effect.down)
     if len(profile.nodes) == 1 or effect.down * SECOND >= REBOOT + effect.start_time:
         cause = (
             _SINGLE_NODE_CAUSE

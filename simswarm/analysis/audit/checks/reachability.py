@@ -101,10 +101,19 @@ def _explain_missing_name(caller: KnownService, callee: KnownService, host: str)
             f"the alias {host} exists only on a network that {caller.name} isn't on",
             f"use the name {callee.name}, or add the alias on a network that both services use",
         )
-    network = next(name for name in callee.names if callee.has_name(host, name))
+    networks = [f"'{name}'" for name in callee.names if callee.has_name(host, name)]
+    if all(name == "default" or name.endswith("_default") for name in callee.names):
+        # It probably lacks `networks` by mistake.
+        own = ", ".join(f"'{name}'" for name in caller.names)
+        return (
+            "the services share no network",
+            f"attach {callee.name} to a network of {caller.name}: {own}",
+        )
+    choice = "the network" if len(networks) == 1 else "one of the networks"
     return (
         "the services share no network",
-        f"add the network {network} to {caller.name}, or attach both services to a new network",
+        f"add {choice} {', '.join(networks)} to {caller.name}, "
+        "or attach both services to a new network",
     )
 
 
@@ -123,8 +132,10 @@ def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> 
         if any(service in reported for service in involved):
             continue
         own = [mistake for mistake in mistakes if mistake.service.name == name]
-        has_wrong_network = any(mistake.code == "W241" for mistake in own)
-        if profile.route.is_idealized or has_wrong_network:
+        is_doubtful = any(
+            mistake.code == "W241" or mistake.path == ("deploy", "labels") for mistake in own
+        )
+        if profile.route.is_idealized or is_doubtful:
             reason = "the proxy's settings and the service's labels or networks don't ensure it"
             if own:
                 reason = f"{own[0].message}; {own[0].hint}"
@@ -172,7 +183,9 @@ def _probe_traefik(setup: Setup, services: Services) -> Iterator[Probe]:
         else:
             message = f"requests to {backend.name} through {proxy.name} fail"
         keys = tuple(map(str, mistake.path))
-        weakness = Weakness("unreachable", message, mistake.message, keys)
+        weakness = Weakness(
+            "unreachable", message, mistake.message, keys, subjects=(mistake.message,)
+        )
         yield _probe_route(services, (proxy, backend), mistake.service, weakness, mistake.hint)
 
 

@@ -1,4 +1,4 @@
-"""Checks whether a service that only reads another service's local data runs on the same node.
+"""Checks whether a service that uses another service's local data runs on the same node.
 
 Docker creates a missing volume, so on any other node such a service silently reads an empty one. If
 the writer itself can move, that is the finding, and its fix pins the readers too.
@@ -7,15 +7,19 @@ the writer itself can move, that is the finding, and its fix pins the readers to
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import combinations
 from typing import NamedTuple
 
 from simswarm.analysis.audit.checks.context import has_assumed_nodes
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
-from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.services.exclusions import find_excluded_services
+from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.analysis.audit.services.storage import Data
 from simswarm.swarm.model.constraints import parse
+from simswarm.swarm.model.specs import Replicated, ReplicatedJob
 
 
 class _Reading(NamedTuple):
@@ -57,6 +61,94 @@ def describe_doubtful_readers(setup: Setup) -> Iterator[str]:
             )
 
 
+def describe_unpinned_jobs(setup: Setup, audit_input: AuditInput) -> Iterator[str]:
+    """Yield a "not checked" line for each job that can run away from a pinned service's data.
+
+    `setup` has the audited services, and `audit_input` the complete stack, including its jobs.
+    """
+    profiles = build_profiles(audit_input)
+    for name in find_excluded_services(audit_input):
+        job = profiles.get(name)
+        if job is None or not _is_single_job(job):
+            continue
+        for writer in setup.profiles.values():
+            used = [
+                data
+                for data in (*job.storage.read, *job.storage.local)
+                if data.kind != "unnamed volume"
+            ]
+            data = next((data for data in used if data in writer.storage.local), None)
+            can_leave = not set(job.eligible_nodes) <= set(writer.eligible_nodes)
+            if data is not None and can_leave and not _can_move(writer):
+                yield (
+                    f"whether the job {name} finds the {data} of {writer.name}: it can run on "
+                    f"other nodes; give it the same constraints as {writer.name}"
+                )
+                break
+
+
+def _is_single_job(profile: Profile) -> bool:
+    """Return False for a global job, and for a service that is merely scaled to 0 replicas."""
+    if profile.spec.mode == Replicated(0):
+        return any(key.startswith("swarm.cronjob.") for key, _ in profile.spec.labels)
+    return isinstance(profile.spec.mode, Replicated | ReplicatedJob)
+
+
+def describe_separated_writers(setup: Setup) -> Iterator[str]:
+    """Yield a "not checked" line for services that seem to share files, but not their nodes.
+
+    It isn't a finding, because a volume's name may be reused for data that is meant to be separate.
+    """
+    for one, other, data in _list_separated_writers(setup):
+        if not _run_same_program(one, other):
+            yield (
+                f"whether {one.name} and {other.name} need the same files: they aren't pinned to "
+                f"the same node, and each node has its own {data}; give them the same constraints, "
+                f"use shared storage (audit.shared), or give each a {data.kind} of its own"
+            )
+
+
+def list_separate_files_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield an assumption for instances of one program that have their files on different nodes."""
+    groups: dict[Data, dict[str, None]] = {}
+    for one, other, data in _list_separated_writers(setup):
+        if _run_same_program(one, other):
+            groups.setdefault(data, {}).update(dict.fromkeys((one.name, other.name)))
+    for data, names in groups.items():
+        yield (
+            f"assumed that {', '.join(names)} don't need each other's files: each node has its "
+            f"own {data}"
+        )
+
+
+def _list_separated_writers(setup: Setup) -> Iterator[tuple[Profile, Profile, Data]]:
+    """Yield the pairs of services that write to the same local data on different nodes."""
+    # A writer that can move has a finding, and a database needs a directory of its own anyway.
+    writers = [
+        profile
+        for profile in setup.profiles.values()
+        if profile.eligible_nodes and not _can_move(profile)
+        if profile.storage.can_share_files and not profile.quorum
+    ]
+    for one, other in combinations(writers, 2):
+        for data in one.storage.local:
+            if data in other.storage.local and data not in one.storage.unnamed:
+                is_uncertain = _depends_on_assumed_labels(setup, _Reading(one, data, (other,)))
+                is_uncertain &= _depends_on_assumed_labels(setup, _Reading(other, data, (one,)))
+                if is_uncertain or set(one.eligible_nodes) != set(other.eligible_nodes):
+                    yield one, other, data
+                    break
+
+
+def _run_same_program(one: Profile, other: Profile) -> bool:
+    first, second = one.spec.task.container, other.spec.task.container
+    return (first.image, first.command, first.args) == (second.image, second.command, second.args)
+
+
+def _can_move(profile: Profile) -> bool:
+    return profile.is_replicated and profile.tasks < len(profile.eligible_nodes)
+
+
 def _list_readings(setup: Setup) -> Iterator[_Reading]:
     profiles = setup.profiles.values()
     for reader in profiles:
@@ -64,10 +156,7 @@ def _list_readings(setup: Setup) -> Iterator[_Reading]:
             continue  # A global service, such as a log shipper, reads whatever each node has.
         for data in reader.storage.read:
             writers = tuple(writer for writer in profiles if data in writer.storage.local)
-            can_move = any(
-                writer.is_replicated and writer.tasks < len(writer.eligible_nodes)
-                for writer in writers
-            )
+            can_move = any(map(_can_move, writers))
             if writers and not can_move and data not in reader.storage.local:
                 yield _Reading(reader, data, writers)
 
@@ -101,6 +190,8 @@ def _build_probe(reading: _Reading) -> Probe:
         subjects=(str(data),),
     )
     advice = f"give it the same placement constraints as {writers}"
+    if len(reading.nodes) > 1:
+        advice += ", once those tasks are on one node or share their storage"
     if own := reading.reader.storage.local:
         advice += f", but first copy its own data to that node: {', '.join(map(str, own))}"
     return Probe(

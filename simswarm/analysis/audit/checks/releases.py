@@ -8,7 +8,8 @@ from simswarm.analysis.audit.checks.context import (
     list_health_assumptions,
     list_start_assumptions,
 )
-from simswarm.analysis.audit.checks.doubtful_pins import warn_of_more_room
+from simswarm.analysis.audit.checks.data import may_share_files
+from simswarm.analysis.audit.checks.doubtful_pins import advise_on_further_node, warn_of_more_room
 from simswarm.analysis.audit.experiments.kinds import BROKEN_RELEASE_LIFETIME, Release
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
 from simswarm.analysis.audit.experiments.planning import START_TIMES
@@ -78,12 +79,14 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
 
 def advise_on_stuck_update(profile: Profile) -> str:
     """Return advice for a service whose new task can't be scheduled next to the old one."""
+    if may_share_files(profile):
+        return "use order: stop-first; with room for both tasks, they can damage the data"
     if host_ports(profile.spec):
         # No capacity frees the port, and on another node the task would have another address.
         return "use order: stop-first"
     alternative = "leave capacity for one more task"
     if 0 < profile.spec.task.placement.max_replicas * len(profile.nodes) <= profile.tasks:
-        alternative = "add an eligible node"
+        alternative = advise_on_further_node(profile)
     return f"use order: stop-first, or {alternative}{warn_of_more_room(profile)}"
 
 

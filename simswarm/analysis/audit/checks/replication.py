@@ -6,15 +6,17 @@ Swarm copies no data between volumes, so such tasks are one service only if the 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from simswarm.analysis.audit.checks.data_access import list_written_directories
 from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.scenario.host_names import find_host_mentions
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model.applications import Application
+from simswarm.swarm.model.specs import EndpointMode
 
 _REPLICATION = re.compile(
     r"repl(ica|set|mgr)|cluster|galera|wsrep|patroni|(?<![a-z])(seeds?|join|peers?)(?![a-z])",
@@ -46,12 +48,17 @@ def list_replication_assumptions(setup: Setup) -> Iterator[str]:
         yield f"the tasks of {profile.name} replicate each other, since each has its own volume"
 
 
-def list_independence_assumptions(setup: Setup) -> Iterator[str]:
-    """Yield an assumption for each other service whose requests may find different files."""
+def list_independence_assumptions(
+    setup: Setup, reported: Collection[str | None] = ()
+) -> Iterator[str]:
+    """Yield an assumption for each other service whose requests may find different files.
+
+    The `reported` services are omitted, since they fail the audit because of their data anyway.
+    """
     for profile in _list_services_with_copies(setup):
         if _is_replicating_store(profile) or _keeps_user_data(profile) or _is_node_agent(profile):
             continue
-        if _receives_requests(setup, profile):
+        if profile.name not in reported and _receives_requests(setup, profile):
             yield (
                 f"assumed that the tasks of {profile.name} don't need each other's files: each "
                 f"node has its own {profile.storage.local[0]}"
@@ -71,6 +78,45 @@ def describe_separate_copies(setup: Setup) -> Iterator[str]:
             "node has its own volume, and no setting suggests replication; run one pinned "
             f"task, or {alternative}"
         )
+
+
+def describe_independent_servers(setup: Setup) -> Iterator[str]:
+    """Yield a "not checked" line for each cache or broker whose tasks each have their own state."""
+    applications = setup.audit_input.scenario.applications
+    # A client that looks up `tasks.NAME` sees all servers, and may shard its keys.
+    sharded = {
+        server.name
+        for client in setup.services
+        for mention in find_host_mentions(client.spec.task.container)
+        if mention.host.startswith("tasks.")
+        for server in setup.services.resolve_from_caller(mention.host, client)
+    }
+    for profile in filter(_runs_independent_servers, setup.profiles.values()):
+        is_stateless = applications.get(profile.name, Application()).state == "none"
+        if not is_stateless and profile.name not in sharded:
+            yield (
+                f"whether the clients of {profile.name} can use {profile.tasks} independent "
+                "servers: connections are spread over the tasks, and no setting suggests "
+                "replication; run one task, or if any task will do, declare "
+                "x-simswarm: {applications: {NAME: {state: none}}}"
+            )
+
+
+def _runs_independent_servers(profile: Profile) -> bool:
+    storage, endpoint = profile.storage, profile.spec.endpoint
+    image = storage.data.image
+    # Databases and servers without a volume that they need are reported because of their data.
+    is_store = image.holds == "store" and not storage.is_volume_missing
+    # With DNS round robin, a client sees all servers, and may shard its keys.
+    is_balanced = endpoint is None or endpoint.mode is EndpointMode.VIP
+    return (
+        is_store
+        and bool(image.protocols)
+        and storage.data.runs_server
+        and profile.tasks > 1
+        and is_balanced
+        and not _seems_to_replicate(profile)
+    )
 
 
 def _list_services_with_copies(setup: Setup) -> Iterator[Profile]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.routes import get_route_proxies
-from simswarm.scenario.traefik.backends import select_traefik_labels
+from simswarm.scenario.proxies import detect_proxy_program
+from simswarm.scenario.traefik.backends import Discovered, classify_backend, select_traefik_labels
+from simswarm.scenario.traefik.routers import describe_label_mistakes
+from simswarm.scenario.traefik.settings import Provider, read_provider
 from simswarm.swarm.model.specs import ServiceSpec
 
 _RULE_LABEL = re.compile(r"traefik\.(http|tcp)\.routers\.[^.]+\.rule")
@@ -29,6 +32,32 @@ def describe_router_conflicts(setup: Setup) -> Iterator[str]:
                 f"whether the proxy reaches {', '.join(rules)}: they set {label} to different "
                 "rules, and Traefik drops such a router; give each router its own name"
             )
+
+
+def describe_dropped_routers(setup: Setup, reported: Collection[str | None]) -> Iterator[str]:
+    """Yield a "not checked" line for each service with labels for which Traefik drops a router.
+
+    Args:
+        setup: The audited services.
+        reported: The services that have an `unreachable` finding.
+    """
+    specs = {service.name: service.spec for service in setup.services}
+    providers = [
+        read_provider(service.spec.task.container, service.configs)
+        for service in setup.services
+        if detect_proxy_program(service) == "traefik"
+    ]
+    for name, profile in setup.profiles.items():
+        if name in reported:
+            continue
+        mistakes = [
+            next(describe_label_mistakes(profile.spec, provider, specs), None)
+            for provider in providers or [Provider()]
+            if isinstance(classify_backend(provider, profile.spec), Discovered)
+        ]
+        # With several instances of Traefik, a service needs only one that works.
+        if mistakes and all(mistakes):
+            yield f"whether the proxy reaches {name}: {mistakes[0]}"
 
 
 def describe_port_changes(changes: Mapping[str, Change]) -> Iterator[str]:

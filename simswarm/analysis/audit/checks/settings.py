@@ -22,6 +22,7 @@ from simswarm.scenario.model.environment import is_secret
 
 _ARGUMENT = "command"
 """The name of a word of the command that follows no flag."""
+_UNMOUNTED = "now names a path that is on none of its mounts"
 _ASSIGNMENT = re.compile(r"(-{0,2}[A-Za-z][\w.-]*)=(.*)")
 _PATH = re.compile(r"(?:(?:sqlite3?|file):/*)?(/[\w.-][\w./-]*)")
 _SYSTEM_PATH = re.compile(
@@ -56,7 +57,9 @@ class _Setting(NamedTuple):
 
 def check_settings(change: Change) -> Iterator[DataRisk]:
     """Yield a doubt for each change that may move data, and an assumption for all the others."""
+    leaving = list(_list_paths_leaving_mounts(change))
     if not list_written_directories(change):
+        yield from (Doubt(f"{name} {_UNMOUNTED}") for name in leaving)
         return
     old, new = change.before.spec.task.container, change.after.spec.task.container
     before, after = _list_settings(change.before), _list_settings(change.after)
@@ -70,8 +73,8 @@ def check_settings(change: Change) -> Iterator[DataRisk]:
         old_values = [setting.value for setting in before if setting.name == name]
         new_values = [setting.value for setting in after if setting.name == name]
         added = [_Setting(name, value) for value in new_values if value not in old_values]
-        if any(_is_unmounted_path(change.after, setting) for setting in added):
-            yield Doubt(f"{name} now names a path that is on none of its mounts")
+        if name in leaving or any(_is_unmounted_path(change.after, setting) for setting in added):
+            yield Doubt(f"{name} {_UNMOUNTED}")
         elif any(_is_below_database_directory(change.after, setting) for setting in added):
             yield Doubt(f"{name} now names a path below its data directory, which may be empty")
         elif _SELECTS_DATABASE.search(name) and _is_other_database(old_values, new_values):
@@ -86,6 +89,25 @@ def check_settings(change: Change) -> Iterator[DataRisk]:
         yield Caveat(
             f"these changes don't affect the data of {change.after.name}: {', '.join(names)}"
         )
+
+
+def _list_paths_leaving_mounts(change: Change) -> Iterator[str]:
+    """Yield the name of each setting whose path was on a writable mount, and is now on none."""
+    before, after = _list_settings(change.before), _list_settings(change.after)
+    for name in dict.fromkeys(setting.name for setting in after if setting not in before):
+        old = [_is_on_mount(change.before, item.value) for item in before if item.name == name]
+        new = [_is_on_mount(change.after, item.value) for item in after if item.name == name]
+        if True in old and True not in new and False in new:
+            yield name
+
+
+def _is_on_mount(profile: Profile, value: str) -> bool | None:
+    """Return True if a path is on a mount that may hold data, or None if the value is no path."""
+    if (match := _PATH.fullmatch(value)) is None:
+        return None
+    directories = profile.storage.data.persistent
+    path = posixpath.normpath(match[1])
+    return any(is_inside(path, entry.path) for entry in directories if entry.content != "logs")
 
 
 def describe_unmounted_paths(setup: Setup) -> Iterator[str]:

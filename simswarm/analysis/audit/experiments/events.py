@@ -97,9 +97,7 @@ def build_events(setup: Setup, experiment: Experiment) -> Iterator[Json]:
                 name for name in colocated if not set(setup.get_baseline_nodes(name)) <= set(nodes)
             ]
             yield from _build_placement_events(setup, nodes, moves)
-            at = setup.first_event_time + (
-                _estimate_move_time(setup, moves) + 5 * SECOND if moves else 0
-            )
+            at = setup.first_event_time + _estimate_placement_time(setup, moves)
             yield {"id": FAULT, "at": format_duration(at), "crash": list(nodes)}
 
 
@@ -108,7 +106,7 @@ def _build_partition_events(setup: Setup, service: str, node: str) -> Iterator[J
         is_back = needs_absent_nodes(setup, Partition(service, node))
         returned = setup.profiles[service].absent_nodes if is_back else ()
         yield from _build_placement_events(setup, [node], [service], returned)
-    at = setup.first_event_time + _estimate_move_time(setup, [service]) + 5 * SECOND
+    at = setup.first_event_time + _estimate_placement_time(setup, [service])
     duration = format_duration(PARTITION_TIME + (setup.profiles[service].restart.delay or 0))
     yield {"id": FAULT, "at": format_duration(at), "partition": [[node]], "for": duration}
 
@@ -137,6 +135,20 @@ def _build_placement_events(
     }
     later = format_duration(setup.first_event_time + SECOND)
     yield from ({"at": later, "update": {"service": name, "force": True}} for name in services)
+
+
+def _estimate_placement_time(setup: Setup, services: Sequence[str]) -> Duration:
+    """Return the time from the placement events of these services until the swarm is stable."""
+    if not services:
+        return 0
+    assert setup.baseline is not None
+    # A move can restart every service with `needs`, whose first replacement may fail too.
+    recovery = sum(
+        2 * setup.baseline.services[name].start_time
+        for name, application in setup.audit_input.scenario.applications.items()
+        if application.needs and name in setup.baseline.services
+    )
+    return _estimate_move_time(setup, services) + recovery + 5 * SECOND
 
 
 def _estimate_move_time(setup: Setup, services: Sequence[str]) -> Duration:

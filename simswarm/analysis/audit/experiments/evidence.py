@@ -112,6 +112,10 @@ class Evidence:
                     )
                 self._placement = {(container.node, container.service) for container in containers}
 
+    def has_failed_to_place(self, service: str) -> bool:
+        """Return True if a service was down before the crash, as the target nodes had no room."""
+        return service in self._without_capacity
+
     def _is_drained(self, node: str) -> bool:
         facts = self._view.committed.find_node(node)
         return facts is not None and facts.node.spec.availability is Availability.DRAIN

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -15,15 +15,16 @@ from simswarm.analysis.audit.experiments.evidence import (
 )
 from simswarm.analysis.audit.experiments.oom_kills import OomKill, list_oom_kills
 from simswarm.analysis.work_limit import check_work_limit, describe_time_limit
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.dependencies import find_broken_dependency
+from simswarm.runner.state.dependencies import find_broken_dependency, find_unmet_needs
 from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.readiness import find_unready_services
 from simswarm.runner.state.requests import WHOLE_RUN
-from simswarm.runner.state.shortages import find_shortages
+from simswarm.runner.state.shortages import find_exhausted_network, find_shortages
 from simswarm.runner.waiting import estimate_restart_time, is_ready
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
@@ -104,6 +105,14 @@ class Effect:
     """The node of each container at the end."""
     start_time: Duration
     """The time needed to stop a task and for its replacement to become ready."""
+    failed_needs: tuple[str, ...] = ()
+    """The names in the service's `needs` that failed one of its containers after the fault."""
+    has_unbound_tasks: bool = False
+    """True if running tasks are missing from DNS and the load balancer at the end (moby#35508)."""
+    is_unallocated: bool = False
+    """True if a task still waits for its addresses at the end, in the state `new`."""
+    full_network: str = ""
+    """The name of the network that has no free address for such a task, if there is one."""
 
 
 @dataclass(frozen=True)
@@ -258,10 +267,26 @@ class _Observer:
         return now >= self._first_oom_kill_at + CRASH_LOOP_TIME
 
     def _get_container_states(self) -> list[tuple[str, bool, bool]]:
-        containers = self._view.truth.containers.values()
+        """Return the container states whose changes show that the swarm isn't stable yet.
+
+        The replacements of a service with an unmet need fail for as long as that need is unmet, so
+        they are omitted.
+        """
+        view = self._view
+        blocked = {name for name in view.applications if find_unmet_needs(view, name)}
         return [
-            (container.task, container.healthy, container.listening) for container in containers
+            (container.task, container.healthy, container.listening)
+            for container in view.truth.containers.values()
+            if container.service not in blocked or (container.healthy and container.listening)
         ]
+
+    def _will_turn_unhealthy(self, facts: ServiceFacts) -> bool:
+        """Return True if a service still serves, although its health check has begun to fail."""
+        view, health = self._view, facts.service.spec.task.container.health
+        if not view.truth.serving[facts.name] or (health is not None and health.is_off):
+            return False
+        unmet = find_unmet_needs(view, facts.name)
+        return any(view.applications[facts.name].needs[name] == "unhealthy" for name in unmet)
 
     def _is_updating(self) -> bool:
         return any(service.updating for service in self._view.committed.services.values())
@@ -276,6 +301,8 @@ class _Observer:
         if self._view.action_results.not_deployed:
             return True  # A refused deploy may not have created the observed services.
         services = [self._view.committed.services_by_name[name] for name in self._job.services]
+        if any(map(self._will_turn_unhealthy, services)):
+            return False
         start = max(
             estimate_restart_time(self._runner.world, facts.service.spec) for facts in services
         )
@@ -309,28 +336,65 @@ class _Observer:
             name for name in self._job.services if name not in view.committed.services_by_name
         ]
         outcomes = {expectation.name: expectation for expectation in runner.finish().expectations}
-        short, unready = find_shortages(view, runner.world.trace), find_unready_services(view)
         requests = view.requests.log("customers")
         if requests.failed((None, fault_at - SECOND)):
-            self._incomplete_reason = "requests failed before the fault was injected"
+            flows = runner.simulation.traffic.flows
+            state = next(flow for flow in flows if flow.name == "customers")
+            cause = next(iter(state.port_problems or state.errors))  # the first that occurred
+            self._incomplete_reason = f"requests failed before the fault was injected: {cause}"
         oom_kills = list_oom_kills(view.truth.oom_kills)
         if oom_kills or (SUSPICION in outcomes and outcomes[SUSPICION].verdict == "fail"):
             self._incomplete_reason = ""  # The experiment has found what it was looking for.
         elif SUSPICION in outcomes:
             self._incomplete_reason = self._incomplete_reason or "the expected failure didn't occur"
+        leader = view.truth.leader if view.has_working_leader() else ""
+        return Observation(
+            seed=runner.seed,
+            fault_at=fault_at,
+            end=runner.end,
+            services={} if missing else self._measure_effects(outcomes, fault_at),
+            leader=leader,
+            has_begun=not runner.begin_failure,
+            incomplete_reason=self._incomplete_reason,
+            is_conclusive=self.is_conclusive,
+            refusal=next(iter(view.action_results.not_deployed.values()), ""),
+            oom_kills=oom_kills,
+        )
+
+    def _measure_effects(
+        self, outcomes: Mapping[str, ExpectationResult], fault_at: Instant
+    ) -> dict[str, Effect]:
+        """Return the effect on each observed service. `outcomes` are the expectations by name."""
+        runner, view = self._runner, self._view
+        short, unready = find_shortages(view, runner.world.trace), find_unready_services(view)
+        requests = view.requests.log("customers")
         seconds_each = sum(flow.rate.interval for flow in runner.scenario.traffic) / SECOND
         data_checkers = {
             checker.check.service: checker
             for checker in runner.simulation.expectations.checkers
             if isinstance(checker, DataKeptChecker)
         }
+        failed_needs: defaultdict[str, set[str]] = defaultdict(set)
+        for record in runner.world.trace:
+            if record.kind == "application.needs" and record.t > fault_at:
+                failed_needs[record.get("service")].add(record.get("name"))
         effects = {}
-        for name in () if missing else self._job.services:
+        for name in self._job.services:
             service, up = view.committed.services_by_name[name], outcomes[f"{name} is up"].measured
             is_member = bool(find_quorum_services(view, name))
+            new_tasks = [
+                task
+                for task in service.tasks.values()
+                if task.status.state is TaskState.NEW and task.desired_state <= TaskState.RUNNING
+            ]
+            full_network = find_exhausted_network(view, new_tasks[0]) if new_tasks else None
+            down = self._without_quorum[name] * STEP / SECOND if is_member else float(up or 0)
+            is_down = self._has_lost_quorum(name) if is_member else not view.truth.serving[name]
+            if self._evidence.has_failed_to_place(name) and not is_down:
+                down = 0  # The audit's own preparation has caused this downtime.
             effects[name] = Effect(
-                down=self._without_quorum[name] * STEP / SECOND if is_member else float(up or 0),
-                is_down=self._has_lost_quorum(name) if is_member else not view.truth.serving[name],
+                down=down,
+                is_down=is_down,
                 failing=requests.failed(WHOLE_RUN) * seconds_each,
                 is_failing=requests.failed((runner.end - CRASH_LOOP_TIME, None)) > 0
                 and self._has_broken_task(),
@@ -344,17 +408,11 @@ class _Observer:
                     sorted(c.node for c in view.truth.containers.values() if c.service == name)
                 ),
                 start_time=estimate_restart_time(runner.world, service.service.spec),
+                has_unbound_tasks=any(
+                    c.service == name and not c.is_bound for c in view.truth.containers.values()
+                ),
+                failed_needs=tuple(sorted(failed_needs[name])),
+                is_unallocated=bool(new_tasks),
+                full_network=full_network.spec.name if full_network else "",
             )
-        leader = view.truth.leader if view.has_working_leader() else ""
-        return Observation(
-            seed=runner.seed,
-            fault_at=fault_at,
-            end=runner.end,
-            services=effects,
-            leader=leader,
-            has_begun=not runner.begin_failure,
-            incomplete_reason=self._incomplete_reason,
-            is_conclusive=self.is_conclusive,
-            refusal=next(iter(view.action_results.not_deployed.values()), ""),
-            oom_kills=oom_kills,
-        )
+        return effects

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator
+from dataclasses import replace
+from itertools import cycle
 
 from simswarm.analysis.audit.experiments.kinds import (
     Crash,
@@ -16,7 +19,11 @@ from simswarm.analysis.audit.experiments.kinds import (
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.loading.node_traits import (
+    build_scheduler_nodes,
+    get_max_tasks_per_node,
+    get_resource_amounts,
+)
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_in_failover,
@@ -44,6 +51,10 @@ attempts are used up.
 _MAX_ATTEMPTS_WITH_WINDOW = 10
 CAPACITY_SEEDS = (1, 2, 3)
 """The seeds for experiments whose result depends on the placement of all tasks."""
+FIRST_DEPLOY_SEEDS = range(1, 21)
+"""The seeds for a stack whose start is a race for capacity. A race that is lost in a quarter of all
+deploys escapes them with a probability of 0.3%.
+"""
 
 
 def list_experiments(setup: Setup) -> list[Experiment]:
@@ -68,9 +79,48 @@ def list_experiments(setup: Setup) -> list[Experiment]:
             experiments.append(TaskExit(name, 1, restart.max_attempts + 1))
         if (node := _choose_node_to_isolate(setup, profile)) is not None:
             experiments.append(Partition(name, node))
-    return list(
-        dict.fromkeys((*experiments, *_list_node_crashes(setup), *_list_domain_crashes(setup)))
-    )
+    crashes = (*_list_node_crashes(setup), *_list_domain_crashes(setup))
+    experiments += [replace(crash, seed=setup.seed) for crash in crashes]
+    return list(dict.fromkeys((*experiments, *_list_capacity_crashes(setup))))
+
+
+def has_contested_room(setup: Setup) -> bool:
+    """Return True if other tasks may take the room of a service that has fewer eligible nodes."""
+    reserved = {
+        name: Counter(get_resource_amounts(profile.spec.task.reservations))
+        for name, profile in setup.profiles.items()
+        if setup.audit_input.has_known_capacity(profile.spec)
+    }
+    for machine in setup.audit_input.scenario.cluster.machines:
+        rivals = [
+            setup.profiles[name]
+            for name in reserved
+            if machine.name in setup.profiles[name].nodes and any(reserved[name].values())
+        ]
+        demand = Counter[str]()
+        for profile in rivals:
+            tasks = get_max_tasks_per_node(profile.spec) or profile.tasks
+            for kind, amount in reserved[profile.name].items():
+                demand[kind] += amount * (tasks if profile.is_replicated else 1)
+        is_overbooked = bool(demand - Counter(get_resource_amounts(machine.description.resources)))
+        if is_overbooked and len({profile.nodes for profile in rivals}) > 1:
+            return True
+    return False
+
+
+def _reserves_known_capacity(setup: Setup) -> bool:
+    tasks = (profile.spec.task for profile in setup.profiles.values())
+    reserves = any(task.reservations != Resources() for task in tasks)
+    return reserves and setup.audit_input.is_cluster_known
+
+
+def _list_capacity_crashes(setup: Setup) -> Iterator[Crash]:
+    """Yield node crashes with further seeds, on which the free capacity of each node depends."""
+    if _reserves_known_capacity(setup):
+        yield from (Crash((node,), seed=seed) for node in setup.nodes for seed in CAPACITY_SEEDS)
+    if has_contested_room(setup):
+        for seed, node in zip(FIRST_DEPLOY_SEEDS, cycle(setup.nodes)):
+            yield Crash((node,), seed=seed)
 
 
 def list_crashes_after_patch(setup: Setup, patch_observation: Observation) -> Iterator[Crash]:
@@ -134,12 +184,8 @@ def _list_node_crashes(setup: Setup) -> Iterator[Crash]:
         ): node
         for node in (*setup.nodes, leader)
     }
-    reserves = any(
-        profile.spec.task.reservations != Resources() for profile in setup.profiles.values()
-    )
-    if reserves and setup.audit_input.is_cluster_known:  # the free capacity depends on the seed
-        nodes = dict.fromkeys((*setup.nodes, leader))
-        yield from (Crash((node,), seed=seed) for node in nodes for seed in CAPACITY_SEEDS)
+    if _reserves_known_capacity(setup):  # Nodes with the same tasks may differ in size.
+        yield from (Crash((node,)) for node in dict.fromkeys((*setup.nodes, leader)))
     else:
         yield from (Crash((node,)) for node in sorted(equivalent.values()))
     movable = [

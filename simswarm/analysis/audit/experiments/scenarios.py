@@ -143,7 +143,7 @@ def build_scenario(setup: Setup, experiment: Experiment) -> Json:
         experiment = experiment.fault
     node_states = () if needs_absent_nodes(setup, experiment) else setup.audit_input.node_states
     parts = {
-        "seed": experiment.seed if isinstance(experiment, Crash) else 1,
+        "seed": experiment.seed if isinstance(experiment, Crash) else setup.seed,
         "begin": "converged",
         "images": images,
         "applications": _build_route_applications(setup, running, on_route),
@@ -213,8 +213,9 @@ def _build_route_applications(
 def _build_release_image(setup: Setup, release: Release, images: Mapping[str, Json]) -> Json:
     keys = dict(images.get(setup.get_image_key(release.service), {}))
     facts = setup.profiles[release.service].storage.data.image
-    if len(find_known_versions(format_release_image_name(setup, release))) > 1:
-        # The release's tag has no version, from which the data directories would follow.
+    versions = find_known_versions(format_release_image_name(setup, release))
+    if len(versions) > 1 or facts.variant:
+        # The release's tag has no version or variant, from which the data directories would follow.
         keys |= {"data": list(facts.data), "volumes": list(facts.volumes)}
     listen = release.listen and format_duration(release.listen)
     if release.kind == "broken":

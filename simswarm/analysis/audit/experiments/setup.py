@@ -24,6 +24,8 @@ class Setup:
     profiles: Mapping[str, Profile]
     baseline: Observation | None = None
     """The observation of the fault-free stack, or None if it has not been observed yet."""
+    seed: int = 1
+    """The seed of the experiments that don't have their own. The stack starts with this seed."""
 
     @property
     def nodes(self) -> list[str]:

@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
+from simswarm.analysis.audit.checks.doubtful_pins import find_ambiguous_labels
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Pin, Proposal
 from simswarm.analysis.audit.fixes.safety import IF_SERVER, advise_on_copies
@@ -18,35 +19,15 @@ from simswarm.scenario.service_data import find_mount_point
 from simswarm.swarm.model.image_names import repository
 
 _RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")
+_PIN_LABEL = re.compile(r".+-data-[0-9a-f]{10}")
+"""The labels that `_choose_node_pin_label` returns."""
 
 
 def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposal:
     """Return the pin that keeps a service with its data, or advice if it has no pin."""
-    data_nodes = setup.find_data_nodes(profile)
     if pin is not None:
-        node = "the node that runs the task now (docker service ps)"
-        if len(data_nodes) == 1:
-            node = f"{data_nodes[0]}, which has the data"
-        description = (
-            f"label only {node}, and pin the service to that label; "
-            "on any other node it starts empty"
-        )
-        if len(pin.services) > 1:
-            description = (
-                f"label one node, and pin all of {', '.join(pin.services)} to it; if they run on "
-                "different nodes now (docker service ps), first merge their data on that node"
-            )
-        keys = pin.keys
-        tradeoff = [f"{name}, which reads the data, is pinned too" for name in pin.readers]
-        if profile.quorum:
-            tradeoff.append(
-                "quorum members that share a node get pinned to that same node; "
-                "to separate them, move a member and its data to another node"
-            )
-        if profile.starts_first:
-            keys = {**keys, **STOP_FIRST}
-            tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
-        return Proposal(description, keys, tuple(tradeoff), pin)
+        return _propose_pin(setup, profile, pin)
+    data_nodes = setup.find_data_nodes(profile)
     # Pinning several tasks to one node would remove their redundancy, and make them share the data.
     where = _describe_safe_layout(profile)
     if target := profile.storage.data.read_only_target:
@@ -77,6 +58,11 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
             f"{IF_SERVER}: pin it to the node that has its data (docker service ps); to get a "
             "tested pin, declare the one-off commands (audit.one_shot), even as []"
         )
+    if profile.tasks == 1 and (writers := ", ".join(_list_writers_read_by(setup, profile))):
+        return Proposal(
+            f"it also reads the data of {writers}: pin {writers} first, copy the data of "
+            f"{profile.name} to that node, and give it the same constraint"
+        )
     if profile.tasks == 1 and profile.quorum:
         return Proposal(
             "pin each member to its own node: the one that runs it now (docker service ps)"
@@ -84,9 +70,45 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
     if profile.tasks == 1:
         return Proposal(
             "other services write to its data too: bring all their data to one node, then pin "
-            "them all to that node"
+            "them all to that node; or move plain files to shared storage"
         )
     return Proposal(advise_on_copies(profile))
+
+
+def _propose_pin(setup: Setup, profile: Profile, pin: Pin) -> Proposal:
+    data_nodes = setup.find_data_nodes(profile)
+    node = "the node that runs the task now (docker service ps)"
+    if len(data_nodes) == 1:
+        node = f"{data_nodes[0]}, which has the data"
+    # Any other label may have to stay on its nodes for the sake of other services.
+    if label := next(filter(_PIN_LABEL.fullmatch, find_ambiguous_labels(setup, profile)), None):
+        # The pin stays in the proposal, so that the changes which rely on it are withheld.
+        return Proposal(f"remove the label {label} from every node but {node}", pin=pin)
+    description = (
+        f"label only {node}, and pin the service to that label; on any other node it starts empty"
+    )
+    if len(pin.services) > 1:
+        description = (
+            f"label one node, and pin all of {', '.join(pin.services)} to it; if they run on "
+            "different nodes now (docker service ps), first merge their data on that node"
+        )
+    keys = pin.keys
+    tradeoff = [f"{name}, which reads the data, is pinned too" for name in pin.readers]
+    tradeoff += [
+        f"{other.name} reads the data too, and needs the same constraint"
+        for other in setup.profiles.values()
+        if other.is_replicated and other.name not in (*pin.services, *pin.readers)
+        if set(other.storage.read) & set(profile.storage.local)
+    ]
+    if profile.quorum:
+        tradeoff.append(
+            "quorum members that share a node get pinned to that same node; "
+            "to separate them, move a member and its data to another node"
+        )
+    if profile.starts_first:
+        keys = {**keys, **STOP_FIRST}
+        tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
+    return Proposal(description, keys, tuple(tradeoff), pin)
 
 
 def _describe_safe_layout(profile: Profile) -> str:
@@ -121,6 +143,8 @@ def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterato
             nodes = [node for node in nodes if node in data_nodes]
         if not nodes or not _can_pin_together(group, services_losing_data):
             continue
+        if any(_list_writers_read_by(setup, member, group) for member in group):
+            continue  # It has to join those writers, wherever it runs now.
         assert setup.baseline is not None
         label, now = (
             _choose_node_pin_label(setup, group),
@@ -134,6 +158,18 @@ def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterato
         yield Pin(
             label, names, taken[-1], tuple(_find_services_reading_data(setup, group, taken[-1]))
         )
+
+
+def _list_writers_read_by(
+    setup: Setup, reader: Profile, ignored: Sequence[Profile] = ()
+) -> list[str]:
+    """Return the other services whose local data a service reads, except for global ones."""
+    return [
+        writer.name
+        for writer in setup.profiles.values()
+        if writer.is_replicated and writer is not reader and writer not in ignored
+        if set(writer.storage.local) & set(reader.storage.read)
+    ]
 
 
 def _can_pin_together(group: Sequence[Profile], services_losing_data: Sequence[str]) -> bool:

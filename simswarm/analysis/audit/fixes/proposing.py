@@ -6,7 +6,9 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
+from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.doubtful_pins import (
+    advise_on_further_node,
     list_services_pinned_by_role,
     warn_of_more_room,
 )
@@ -40,7 +42,7 @@ from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
+from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.folders import Folders
 
 _REQUIRED_LABEL = re.compile(r"\.labels\.[^\s']+\s*==")
@@ -81,7 +83,13 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
-        proposal = _guard_against_restart(setup, profile, proposal, gets_pin=profile.name in pins)
+        proposal = _guard_against_restart(
+            setup,
+            profile,
+            proposal,
+            gets_pin=profile.name in pins,
+            gets_stop_first=_needs_stop_first(setup, findings, profile),
+        )
         result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
     return result
 
@@ -108,7 +116,7 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
             return (
                 advise_on_one_letter_volume(profile.spec)
                 or _advise_on_folders(setup, finding, profile)
-                or _advise_on_missing_label(finding)
+                or _advise_on_unsatisfied_constraint(finding)
                 or _ADVICE[finding.check]
             )
         case "update-stuck", _:
@@ -132,16 +140,19 @@ def _advise_on_room(finding: Finding, profile: Profile) -> str:
         text for reason, text in _ROOM_ADVICE.items() if reason in finding.cause or reason in limits
     ]
     changes = (" and also " if limits else ", or ").join(options)
-    return f"add an eligible node, or {changes}" if changes else "add an eligible node"
+    further_node = advise_on_further_node(profile)
+    return f"{further_node}, or {changes}" if changes else further_node
 
 
-def _advise_on_missing_label(finding: Finding) -> str | None:
-    """Return advice if a constraint requires a label that no node has."""
-    if finding.cause.startswith(NO_NODE_SATISFIES) and _REQUIRED_LABEL.search(finding.cause):
+def _advise_on_unsatisfied_constraint(finding: Finding) -> str | None:
+    """Return advice if no node satisfies a constraint."""
+    if not finding.cause.startswith(NO_NODE_SATISFIES):
+        return None
+    if _REQUIRED_LABEL.search(finding.cause):
         return (
             "add the label to a node (to the one with the data, if any), or correct the constraint"
         )
-    return None
+    return "correct or remove that constraint, or add a node that satisfies it"
 
 
 def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:
@@ -172,16 +183,30 @@ def _warn_of_unpinning(setup: Setup) -> str:
     return ""
 
 
+def _needs_stop_first(setup: Setup, findings: Sequence[Finding], profile: Profile) -> bool:
+    """Return True if `order: stop-first` is the fix for one of a service's findings."""
+    return any(
+        finding.key == ("two-writers", profile.name)
+        and _propose_fix(setup, finding, profile, None).keys == STOP_FIRST
+        and not find_acceptance_reason(finding, findings, setup.audit_input.acceptance_rules)
+        for finding in findings
+    )
+
+
 def _guard_against_restart(
-    setup: Setup, profile: Profile, proposal: Proposal, *, gets_pin: bool
+    setup: Setup, profile: Profile, proposal: Proposal, *, gets_pin: bool, gets_stop_first: bool
 ) -> Proposal:
     """Add the condition under which a change is safe, or turn the change into advice."""
     may_run_again = bool(proposal.keys) and profile.may_run_once
     if any(map(is_restart_triggering_key, proposal.keys)):
         if gets_pin:
             proposal = replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")
-        elif not is_data_safe_during_restart(setup, profile):
+        elif not is_data_safe_during_restart(setup, profile, gets_stop_first=gets_stop_first):
             proposal = Proposal(f"{proposal.description}; {UNSAFE}")
+        elif gets_stop_first:
+            description = f"{proposal.description}, together with order: stop-first"
+            keys = {**proposal.keys, **STOP_FIRST}
+            proposal = replace(proposal, description=description, keys=keys)
     return Proposal(f"{IF_SERVER}: {proposal.description}") if may_run_again else proposal
 
 
@@ -284,9 +309,20 @@ def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
     return Proposal(f"restart_policy: {format_flow_style(policy)}", keys, tuple(tradeoff))
 
 
+def _advise_on_full_nodes(profile: Profile) -> str:
+    """Return advice for a service whose task finds no room on its other eligible nodes."""
+    advice = "add an eligible node with room for its task"
+    if profile.spec.task.reservations != Resources():
+        advice += f", or {_ROOM_ADVICE['insufficient resources']}"
+    return advice + warn_of_more_room(profile)
+
+
 def _advise_on_constraints(setup: Setup, profile: Profile) -> str:
     """Return advice on how to make more nodes eligible without harming any service."""
-    advice = "change only this service's constraints, so that its task can move"
+    own = " and ".join(profile.spec.task.placement.constraints)
+    if not own:
+        return "add a node, so that its task can move"
+    advice = f"relax this service's constraints ({own}), so that its task can move"
     if mounts_docker_socket(profile.spec.task.container):
         advice += ", but only to managers if it uses the Swarm API"
     constraints = set(profile.spec.task.placement.constraints)
@@ -302,6 +338,8 @@ def _advise_on_constraints(setup: Setup, profile: Profile) -> str:
 
 def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
     if finding.severity == "outage":
+        if finding.check == "patching" and len(profile.nodes) > 1:  # They are eligible, but full.
+            return Proposal(_advise_on_full_nodes(profile))
         return Proposal(_advise_on_constraints(setup, profile))
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")

@@ -18,7 +18,7 @@ from simswarm.analysis.audit.fixes.safety import (
     is_data_safe_during_restart,
 )
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
+from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
 from simswarm.scenario.traefik.settings import read_provider
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
@@ -61,6 +61,8 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
         condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
         check = "" if profile.has_health_check else "a health check and "
         return Proposal(f"{check}order: start-first, {condition}")
+    if host_ports(profile.spec):
+        return Proposal("publish the port in ingress mode; a host port closes with its task")
     return Proposal('none found; the guide "Deploy without losing a request" has other causes')
 
 
@@ -104,6 +106,7 @@ def _build_update_settings(
         if needs_delay and update.delay < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("delay", format_duration(2 * BROKEN_RELEASE_LIFETIME))
             tradeoff.append("a deploy takes longer")
+            tradeoff.append("a broken release only pauses, because a rollback may damage the data")
         if (update.monitor or 0) < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
         if update.max_failure_ratio * profile.tasks >= 1:

@@ -8,20 +8,23 @@ from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.swarm.model.specs import Resources
 
 UNSAFE = "this restarts the task, so first make sure that it keeps its data"
-IF_STATELESS = "if it keeps no state in its container"
+IF_STATELESS = "if it keeps no state in its container (applications.SERVICE.state: none)"
 AFTER_PIN = "but only together with the pin, because it restarts the task"
-IF_SERVER = "unless it is a one-off command, which any change would run again"
+IF_SERVER = "unless it is a one-off command, which any change would run again (audit.one_shot)"
 IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
 
 
 def advise_on_copies(profile: Profile) -> str:
     """Return the step that a service still lacks to keep each task with its data."""
     if profile.storage.can_share_files and not profile.quorum:
-        return (
+        advice = (
             "merge the copies of the data; then run one pinned replica, or use shared storage if "
             "several tasks may write to the same files: copy the data to a volume with a new name, "
             "since a node ignores new driver_opts for a volume that it already has"
         )
+        if profile.route is None:  # Requests would find other files on each node.
+            advice += "; if each task is meant to keep its own data, use mode: global instead"
+        return advice
     container = profile.spec.task.container
     sources = (mount.source for mount in container.mounts)
     if any(".Task.Slot" in text for text in (container.hostname, *container.env, *sources)):
@@ -40,10 +43,13 @@ def advise_on_copies(profile: Profile) -> str:
     )
 
 
-def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
+def is_data_safe_during_restart(
+    setup: Setup, profile: Profile, *, gets_stop_first: bool = False
+) -> bool:
     """Return True if a replacement task is guaranteed exclusive access to the service's data.
 
     The result does not rely on the experiments, which may use assumed labels or may not have run.
+    With `gets_stop_first`, the same deploy sets `order: stop-first`.
     """
     storage = profile.storage
     if not profile.may_hold_state:
@@ -53,7 +59,7 @@ def is_data_safe_during_restart(setup: Setup, profile: Profile) -> bool:
         return False
     if not storage.has_data_mount:
         return not (storage.is_store or profile.quorum)
-    if profile.starts_first:
+    if profile.starts_first and not gets_stop_first:
         return False
     if not storage.local or not profile.is_replicated:
         return True

@@ -8,6 +8,7 @@ from typing import Any
 
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.findings import Finding, Key
+from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.experiments.kinds import Experiment, Release, TaskExit
 from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.weakness import compute_downtime
@@ -41,6 +42,11 @@ class Fix:
     def holds(self) -> bool:
         """True if the fix resolves the finding."""
         return self.left is None
+
+    @property
+    def test_label(self) -> str:
+        """The fix's label in a report, which shows if the test covered more than the override."""
+        return "tested with manual edits" if self.changes.by_hand else "tested"
 
 
 @dataclass(frozen=True)
@@ -77,6 +83,7 @@ def try_proposals(
         )
         if not chosen:
             return FixResults({}, advice, changes)
+        setup = _omit_services_without_results(setup, original, chosen)
         trial = _run_trial(runner, setup, changes.complete, changes.labels, changes.version)
         _repeat_task_exits(runner, trial, [before[key] for key in chosen])
         withdrawn = dict(_find_proposals_to_drop(chosen, original, trial))
@@ -103,6 +110,18 @@ def try_proposals(
         for key, proposal in chosen.items()
     }
     return FixResults(fixes, advice, changes)
+
+
+def _omit_services_without_results(
+    setup: Setup, original: StackResults, chosen: Mapping[Key, Proposal]
+) -> Setup:
+    """Return the setup without the services that didn't start, unless a proposal may fix that.
+
+    In a trial, such a service could take the room of another one, whose fix would get the blame.
+    """
+    kept = {*original.setup.profiles, *(service for _, service in chosen)}
+    omitted = [name for name in setup.profiles if name not in kept]
+    return build_setup(setup.audit_input.without_services(omitted)) if omitted else setup
 
 
 def _run_trial(
@@ -227,6 +246,18 @@ def _find_fix_side_effects(original: StackResults, trial: StackResults) -> list[
     ]
 
 
+def _describe_dependent_outages(side_effects: Sequence[Finding]) -> list[str]:
+    """Return a trade-off if the fixes leave services down until a dependency returns."""
+    names = {
+        effect.service or ""
+        for effect in side_effects
+        if effect.severity == "outage" and effect.cause.startswith(NEEDS_FAILED_SERVICE)
+    }
+    if not names:
+        return []
+    return [f"a pinned node's failure can also stop {', '.join(sorted(names))} (see their needs)"]
+
+
 def _build_tested_fix(
     key: Key,
     proposal: Proposal,
@@ -241,18 +272,15 @@ def _build_tested_fix(
     """
     origin = find_origin(original.setup.audit_input.origins, key[1])
     own_changes = combine_proposals([(key[1] or "", proposal)], origin.version)
-    effects = [
-        effect for effect in _find_fix_side_effects(original, trial) if effect.service == key[1]
-    ]
+    side_effects = _find_fix_side_effects(original, trial)
+    effects = [effect for effect in side_effects if effect.service == key[1]]
     costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]
     if key[0] == "two-writers":
         costs = []  # The old task merely hid these findings, at the risk of damaging the data.
     elif proposal.pin is not None:
-        costs = (
-            [_PINNING_TRADEOFF]
-            if any(effect.check in _CHECKS_AFFECTED_BY_PINS for effect in effects)
-            else []
-        )
+        costs = [effect.message for effect in effects if effect.check in _CAPACITY_CHECKS]
+        if any(effect.check in _CHECKS_AFFECTED_BY_PINS for effect in effects):
+            costs += [_PINNING_TRADEOFF, *_describe_dependent_outages(side_effects)]
     remaining = trial.findings.get(key)
     if key[0] == "broken-release" and key[1] and remaining is None:
         seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])

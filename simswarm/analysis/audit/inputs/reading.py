@@ -71,6 +71,8 @@ from simswarm.scenario.text.confinement import Confinement, build_file_allowlist
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.model.image_names import repository
+from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 _ENVIRONMENT_KEYS = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
 """The parts of a scenario that describe the swarm and its programs."""
@@ -106,8 +108,8 @@ def read_audit_input(
     if scenarios := list(filter(is_scenario, files)):
         if on is not None or files[1:] or isinstance(stacks, Mapping):
             raise ScenarioError(
-                f"{scenarios[0]} is a scenario, which has its own stack and cluster; "
-                "it can't be combined with --on or with other files"
+                f"{scenarios[0]} is a scenario, so it can't be combined with --on or with other "
+                f"files; to audit a stack file on its cluster, write --on {scenarios[0]}"
             )
         reading = read_untrusted_scenario(files[0], variables, confinement)
         environment, name = reading.scenario, reading.scenario.name
@@ -213,6 +215,8 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
             *scenario.origin.file_warnings,
             *describe_unprefixed_names(environment.applications.keys() - own, reading.stacks),
             *_describe_unknown_services(environment, own | others),
+            *_describe_other_image_tags(environment, scenario),
+            *_describe_public_ports(reading),
         ),
     )
 
@@ -290,6 +294,23 @@ def _describe_unknown_services(scenario: Scenario, known: Collection[str]) -> It
         if name is not None and name not in known:
             hint = did_you_mean(name, known)
             yield f"the audit section lists '{name}', which is not a service. {hint}".strip()
+
+
+def _describe_public_ports(reading: Reading) -> Iterator[str]:
+    """Yield Docker's warning for each port whose host address, such as 127.0.0.1, is ignored."""
+    for stack in reading.stacks:
+        for problem in stack.problems:
+            if problem.message.startswith("ignoring IP-address"):
+                yield f"{problem.file}:{problem.line}: {problem.message}"
+
+
+def _describe_other_image_tags(environment: Scenario, audited: Scenario) -> Iterator[str]:
+    """Yield a warning for each image of which `images` describes only other tags."""
+    entries = environment.images
+    for image in dict.fromkeys(spec.task.container.image for spec in audited.services):
+        others = [name for name in entries if repository(name) == repository(image)]
+        if others and find_matching_image_name(image, entries) not in entries:
+            yield f"images describes {others[0]}, which doesn't apply to {image}; tags must match"
 
 
 def _set_node_count(audit_input: AuditInput, nodes: int) -> AuditInput:

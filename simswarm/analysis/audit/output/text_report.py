@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.analysis.audit.checks.findings import Finding
+from simswarm.analysis.audit.experiments.kinds import Crash
 from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NOUNS, format_seconds
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.fixes.trials import Fix
@@ -95,6 +96,7 @@ class TextReport:
         yield from self._format_field("cause", group.entries[0].finding.cause)
         yield from self._format_assumptions(group.entries)
         yield from self._format_fields("fix", _describe_fixes(group))
+        yield from self._format_field("manual", _describe_manual_edits(group))
         yield from self._format_tradeoffs(group.entries)
 
     def _format_default(self, group: Group) -> Iterator[str]:
@@ -111,6 +113,7 @@ class TextReport:
         advised = Group(tuple(entry for entry in group.entries if entry.fix is None))
         advice = _describe_fixes(advised, names_services=True)
         yield from self._format_fields("fix", [*_describe_changed_keys(group), *advice])
+        yield from self._format_field("manual", _describe_manual_edits(group))
         yield from self._format_field("remains", _join_unique(_describe_remaining(group)))
         yield from self._format_tradeoffs(group.entries)
 
@@ -145,6 +148,9 @@ class TextReport:
         if (brief := summary.brief_downtimes) is not None:
             checks = ", ".join(brief.checks)
             yield from self._wrap("note    ", f"see the table for brief downtimes [{checks}]")
+            if crowded := _join_services(filter(_is_crash_after_maintenance, brief.entries)):
+                text = f"maintenance can leave all tasks of {crowded} on a node that then fails"
+                yield from self._wrap(_INDENT, f"{text} (-v has the fix)")
         for group in summary.not_new:
             yield from self._wrap("not new ", describe(group, SEVERITY_NOUNS[group.severity]))
         for group in summary.accepted:
@@ -253,6 +259,11 @@ class TextReport:
         )
 
 
+def _is_crash_after_maintenance(entry: Entry) -> bool:
+    experiment = entry.finding.experiment
+    return isinstance(experiment, Crash) and experiment.is_after_patch
+
+
 def _separate(*blocks: Sequence[str]) -> Iterator[str]:
     """Yield the lines of the blocks, with an empty line after each block that has any."""
     for block in filter(None, blocks):
@@ -310,37 +321,52 @@ def _describe_fixes(group: Group, *, names_services: bool = False) -> Iterator[s
 
 def _describe_remainder(fix: Fix) -> str:
     if fix.left is None:
-        return "tested"
+        return fix.test_label
     if fix.left.severity == "blip":
-        return "tested: a short downtime remains"
-    return f"tested, but {fix.left.message}"
+        return f"{fix.test_label}: a short downtime remains"
+    return f"{fix.test_label}, but {fix.left.message}"
+
+
+def _describe_manual_edits(group: Group) -> str:
+    """Describe the parts of a group's fixes that the override file lacks; "" if there are none."""
+    services_by_edit: dict[str, dict[str, None]] = {}
+    for fix in (entry.fix for entry in group.entries if entry.fix is not None):
+        for service, keys in fix.changes.by_hand.items():
+            for parent, key, _ in _flatten(keys):
+                edit = "health check" if parent == "healthcheck" else f"{parent}.{key}"
+                services_by_edit.setdefault(edit, {})[service] = None
+    edits = [f"the {edit} of {', '.join(names)}" for edit, names in services_by_edit.items()]
+    if not edits:
+        return ""
+    return f"add {' and '.join(edits)} to the stack file; --fix writes only a comment"
 
 
 def _describe_changed_keys(group: Group) -> Iterator[str]:
     """Yield the keys that a group's fixes set, with one line for all services that share them."""
     services_by_key: dict[tuple[str, str, str], dict[str, None]] = {}
-    partial_keys: set[tuple[str, str, str]] = set()
+    fixes_by_key: dict[tuple[str, str, str], list[Fix]] = {}
     for entry in group.entries:
         if entry.fix is None:
             continue
         for service, keys in entry.fix.changes.complete.items():
             for parent, key, value in _flatten(keys):
                 services_by_key.setdefault((parent, key, value), {})[service] = None
-                if not entry.fix.holds:
-                    partial_keys.add((parent, key, value))
+                fixes_by_key.setdefault((parent, key, value), []).append(entry.fix)
     lines: dict[tuple[str, str], list[str]] = {}
-    partial_lines = set()
+    fixes_by_line: dict[tuple[str, str], list[Fix]] = {}
     most_common_first = sorted(services_by_key.items(), key=lambda item: -len(item[1]))
     for (parent, key, value), services in most_common_first:
         names = ", ".join(name for name in group.services if name in services)
         lines.setdefault((names, parent), []).append(f"{key}: {value}")
-        if (parent, key, value) in partial_keys:
-            partial_lines.add((names, parent))
+        fixes_by_line.setdefault((names, parent), []).extend(fixes_by_key[parent, key, value])
     for (names, parent), settings in lines.items():
         line = f"{parent}: {{{', '.join(settings)}}}"
         if len(group.services) > 1:
             line = f"{'all' if names == ', '.join(group.services) else names}: {line}"
-        result = "tested: helps" if (names, parent) in partial_lines else "tested"
+        fixes = fixes_by_line[names, parent]
+        result = next((fix for fix in fixes if fix.changes.by_hand), fixes[0]).test_label
+        if not all(fix.holds for fix in fixes):
+            result += ": helps"
         yield line if YOUR_COMMAND in line else f"{line} ({result})"
 
 

@@ -19,6 +19,7 @@ from simswarm.scenario.service_data import (
     find_service_data,
     get_node_name_setting,
     is_fixed_hostname,
+    list_settings,
 )
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
@@ -183,11 +184,7 @@ def _must_keep_data(service: KnownService, data: ServiceData) -> bool:
 
 def _is_volume_optional(image: KnownImage, container: ContainerSpec) -> bool:
     """Return True if a container's settings may keep its state elsewhere, or recreate it."""
-    settings = (
-        *container.env,
-        *(mount.target for mount in container.mounts),
-        *(reference.file or "" for reference in (*container.configs, *container.secrets)),
-    )
+    settings = list_settings(container)
     patterns = filter(None, (image.external_database, image.volume_optional_with))
     return any(re.match(pattern, setting) for pattern in patterns for setting in settings)
 

@@ -33,6 +33,8 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """Patterns for the last part of the names of similar images; default: that of `names`."""
     before_version: int | None = None
     """The first major version to which the next entry with these names applies instead."""
+    variant: str | None = None
+    """The word in a tag, such as `rootless`, that selects this entry instead of the next one."""
     holds: Holds | None = None
     exclusive: bool | None = None
     """True if only one server may use a data directory; default: for a database or a store."""
@@ -50,6 +52,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """
     data_by_flag: tuple[tuple[str, str], ...] = ()
     """The flags that select another default for the first data directory, each with that path."""
+    data_unknown_with: str | None = None
+    """A regular expression for the variables (`NAME=value`) and mounted paths with which the data
+    may be anywhere, so that `data` doesn't apply.
+    """
     external_database: str | None = None
     """A regular expression for the variables (`NAME=value`) that replace the program's embedded
     database by a server. Its data directory is then not exclusive.
@@ -76,6 +82,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """True if the server refuses the data of a later minor version."""
     server: tuple[str, ...] = ()
     """The programs or subcommands that start the server."""
+    port: int | None = None
+    """The default port for clients, if it identifies the program."""
+    protocols: tuple[str, ...] = ()
+    """The program's URL schemes and customary host names."""
     variable_prefix: str | None = None
     """The prefix of the environment variables that set up this database in a custom image."""
     needs_manager: bool = False
@@ -123,8 +133,16 @@ def find_known_versions(image: str) -> tuple[KnownImage, ...]:
     entries = [entry for entry in load_known_images() if name in entry.names]
     if not entries:
         return (_find_similar_program(name.rpartition("/")[2]),)
-    if name != full_name and full_name not in entries[0].names:
+    is_custom_build = name != full_name and full_name not in entries[0].names
+    if is_custom_build:
         entries = [_as_custom_build(entry) for entry in entries]
+    if any(entry.variant for entry in entries):
+        tag = _parse_tag(image)
+        if named := [entry for entry in entries if entry.variant in tag.split("-")]:
+            return tuple(named)
+        if is_custom_build or ("@" in image and not tag):
+            return tuple(entries)  # A private tag or a digest may refer to any variant.
+        entries = [entry for entry in entries if entry.variant is None]
     version = parse_major_version(image)
     if version is None:
         return tuple(entries)
@@ -153,9 +171,13 @@ def _as_custom_build(entry: KnownImage) -> KnownImage:
     return replace(entry, holds=holds, is_web_server=False, command=(), needs_manual_upgrade=False)
 
 
+def _parse_tag(image: str) -> str:
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+
+
 def parse_major_version(image: str) -> int | None:
     """Return the major version that an image's tag names, if any."""
-    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    tag = _parse_tag(image)
     # The tag of a PostgreSQL extension, such as `2.17.2-pg16`, starts with its own version.
     version = re.search(r"\bpg([0-9]{1,4})", tag) or re.match(r"v?([0-9]{1,4})", tag)
     return int(version[1]) if version else None

@@ -103,3 +103,23 @@ def test_usage_above_the_limit_is_reported_once_and_hides_no_other_finding(tmp_p
     assert "never-starts" not in entries
     assert entries["out-of-memory"].advice.startswith("raise resources.limits.memory")
     assert report.unchecked == ()
+
+
+@pytest.mark.slow
+def test_an_accepted_kill_without_a_fault_does_not_hide_the_other_experiments(tmp_path):
+    cache = {"image": "cache:1", "deploy": {"resources": {"limits": {"memory": "512m"}}}}
+    report = audited(
+        tmp_path,
+        app() | {"cache": cache},
+        images=uses("3g") | {"cache:1": {"memory": "700m"}},
+        cluster=SMALL_NODES,
+    )
+    assert any(
+        "tasks of cache are killed even without a fault" in line for line in report.unchecked
+    )
+
+
+def test_an_entry_for_another_tag_gets_a_warning(tmp_path):
+    setup = set_up(tmp_path, app(), images={"app:2": {"memory": "3g"}})
+    (warning,) = setup.audit_input.warnings
+    assert "app:2, which doesn't apply to app:1" in warning

@@ -70,3 +70,19 @@ def test_the_run_confirms_the_kill(tmp_path, service, image, fix, is_assumed):
 def test_a_short_grace_period_of_a_worker_is_named_as_an_assumption(tmp_path, period, count):
     setup = set_up(tmp_path, {"app": WORKER | {"stop_grace_period": period}})
     assert len(list(list_job_time_assumptions(setup))) == count
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({"stop_signal": "SIGQUIT"}, ["the jobs of app are safe to abort"]),
+        ({"command": "sh -c 'wait-for db; celery -A shop worker'"}, ["the stop signal reaches"]),
+        ({"command": "sh -c 'wait-for db; exec celery -A shop worker'"}, []),
+        ({"command": "celery -A shop worker -c 4"}, []),
+    ],
+)
+def test_a_worker_that_may_not_stop_gracefully_gets_an_assumption(tmp_path, keys, expected):
+    setup = set_up(tmp_path, {"app": WORKER | {"stop_grace_period": "2m"} | keys})
+    assumptions = list(list_job_time_assumptions(setup))
+    assert len(assumptions) == len(expected)
+    assert all(map(str.startswith, assumptions, expected))

@@ -143,7 +143,13 @@ def describe_fix(audit_input, check, services=("app",)):
     known = build_profiles(audit_input)
     found = [
         SimpleNamespace(
-            alternatives=(), cause="", experiment=None, check=kind, service=name, key=(kind, name)
+            alternatives=(),
+            cause="",
+            experiment=None,
+            check=kind,
+            service=name,
+            key=(kind, name),
+            severity="outage",
         )
         for kind in dict.fromkeys(("data-left-behind", check))
         for name in services

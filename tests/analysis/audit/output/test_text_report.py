@@ -71,7 +71,8 @@ def test_the_default_report_says_that_it_omits_assumptions(report):
 
 def test_a_pass_names_the_routine_assumptions(report):
     passed = only(report, "db")
-    text = "\n".join(TextReport(passed, summarize(passed), None).format_short())
+    text = "\n".join(TextReport(passed, summarize(passed), None, width=10_000).format_short())
+    assert "correct ports, settings and health checks" in text
     assert "no requests to mail, db" in text
     assert "without a volume, queue may start empty" in text
 

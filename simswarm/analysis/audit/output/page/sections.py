@@ -181,8 +181,9 @@ def _describe_fix(entry: Entry) -> str:
     if entry.fix is None:
         return entry.advice
     if entry.fix.left is None:
-        return f"{entry.fix.description} (tested)"
-    return f"{entry.fix.description} (tested: improved, but {entry.fix.left.message})"
+        return f"{entry.fix.description} ({entry.fix.test_label})"
+    result = f"{entry.fix.test_label}: improved, but {entry.fix.left.message}"
+    return f"{entry.fix.description} ({result})"
 
 
 def _render_acceptance(group: Group) -> str:

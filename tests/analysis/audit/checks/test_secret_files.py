@@ -1,0 +1,40 @@
+"""Mistakes that are typical of a move from Compose to Swarm."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.analysis.audit.checks.secret_files import describe_missing_secrets
+from simswarm.analysis.audit.experiments.setup import build_setup
+from simswarm.analysis.audit.inputs.options import InputOptions
+from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.scenario.loading.write import format_scenario_data
+
+
+def read(folder, service):
+    stack = {
+        "services": {"app": {"image": "app:1", **service}},
+        "secrets": {"key": {"external": True}},
+    }
+    (folder / "stack.yml").write_text(format_scenario_data({"version": "3.9", **stack}))
+    return read_audit_input([folder / "stack.yml"], InputOptions())
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_missing"),
+    [
+        ({}, True),
+        ({"secrets": [{"source": "key", "target": "other"}]}, True),
+        ({"secrets": ["key"]}, False),
+        ({"secrets": [{"source": "key", "target": "/run/secrets/key"}]}, False),
+        ({"volumes": ["/srv/secrets:/run/secrets:ro"]}, False),
+    ],
+)
+def test_a_variable_must_name_a_secret_that_the_service_has(tmp_path, keys, is_missing):
+    audit_input = read(tmp_path, {"environment": {"PASSWORD_FILE": "/run/secrets/key"}, **keys})
+    assert len(list(describe_missing_secrets(build_setup(audit_input)))) == is_missing
+
+
+def test_a_port_on_localhost_gets_dockers_warning(tmp_path):
+    (warning,) = read(tmp_path, {"ports": ["127.0.0.1:8081:80"]}).warnings
+    assert "will listen on '0.0.0.0'" in warning
