@@ -195,6 +195,13 @@ def _is_external_object(assumption: Assumption) -> bool:
     return assumption.key.startswith("cluster.existing.")
 
 
+def _lacks_initial_password(profile: Profile) -> bool:
+    data, variables = profile.storage.data, profile.spec.task.container.env
+    needs_password = data.image.variable_prefix in ("POSTGRES_", "MYSQL_", "MARIADB_")
+    has_setting = any("PASSWORD" in text or "AUTH_METHOD" in text for text in variables)
+    return needs_password and data.runs_server and not has_setting
+
+
 def _needs_files_on_several_nodes(profile: Profile) -> bool:
     reads_directory = any(data.kind == "directory" for data in profile.storage.read)
     return reads_directory and len(profile.eligible_nodes) > 1
@@ -228,6 +235,12 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"a corrected route to {_abbreviate(idealized)}",
             f"the results for releases of {', '.join(idealized)} apply only after the proxy's "
             "route is corrected",
+        )
+    if databases := [profile.name for profile in profiles if _lacks_initial_password(profile)]:
+        yield RoutineAssumption(
+            f"an initialized volume for {_abbreviate(databases)}, without a password setting",
+            f"the data directory of {', '.join(databases)} is initialized already; without a "
+            "password setting, the image exits on an empty volume",
         )
     if bound := [profile.name for profile in profiles if _needs_files_on_several_nodes(profile)]:
         yield RoutineAssumption(

@@ -17,7 +17,7 @@ from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
 from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
-from simswarm.analysis.audit.checks.startup import NO_NODE_SATISFIES, ROOM_TAKEN
+from simswarm.analysis.audit.checks.startup import NO_ELIGIBLE_NODE, NO_NODE_SATISFIES, ROOM_TAKEN
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -146,6 +146,8 @@ def _advise_on_room(finding: Finding, profile: Profile) -> str:
 
 def _advise_on_unsatisfied_constraint(finding: Finding) -> str | None:
     """Return advice if no node satisfies a constraint."""
+    if finding.cause == NO_ELIGIBLE_NODE:
+        return "make sure that one available node satisfies all of its constraints together"
     if not finding.cause.startswith(NO_NODE_SATISFIES):
         return None
     if _REQUIRED_LABEL.search(finding.cause):

@@ -52,7 +52,7 @@ def format_label_commands(pins: Iterable[Pin], nodes: Nodes, *, prefix: str) -> 
         if node is None:
             names = " ".join(prefix + service for service in pin.services)
             yield f"docker service ps --filter desired-state=running {names}    # shows NODE"
-            yield "# Before the first deploy, choose any node, and copy existing data to it."
+            yield "# Before the first deploy, choose a node that its constraints allow."
         if node is None and pin.services[1:]:
             yield "# If they run on different nodes, merge their copies of the data first."
         yield "# The next command must show no other node."

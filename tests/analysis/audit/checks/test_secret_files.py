@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from simswarm.analysis.audit.assumptions import list_routine_assumptions
 from simswarm.analysis.audit.checks.secret_files import describe_missing_secrets
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
@@ -38,3 +39,10 @@ def test_a_variable_must_name_a_secret_that_the_service_has(tmp_path, keys, is_m
 def test_a_port_on_localhost_gets_dockers_warning(tmp_path):
     (warning,) = read(tmp_path, {"ports": ["127.0.0.1:8081:80"]}).warnings
     assert "will listen on '0.0.0.0'" in warning
+
+
+@pytest.mark.parametrize("environment", [{}, {"MARIADB_RANDOM_ROOT_PASSWORD": "1"}])
+def test_a_database_without_a_password_setting_is_assumed_to_be_initialized(tmp_path, environment):
+    setup = build_setup(read(tmp_path, {"image": "mariadb:11", "environment": environment}))
+    summaries = [assumption.summary for assumption in list_routine_assumptions(setup)]
+    assert any("an initialized volume" in text for text in summaries) == (not environment)
