@@ -25,6 +25,7 @@ from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.host_names import (
     describe_loopback_hosts,
     describe_misspelled_hosts,
+    describe_unusual_ports,
 )
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.readers import (
@@ -190,6 +191,7 @@ class _AuditState:
             *describe_independent_servers(results.setup),
             *describe_misspelled_hosts(audit_input),
             *describe_loopback_hosts(audit_input),
+            *describe_unusual_ports(audit_input),
             *describe_missing_secrets(results.setup),
         )
         effects = summarize_effects(results.setup, results.observations)

@@ -18,12 +18,14 @@ from simswarm.scenario.host_names import Mention, find_host_mentions
 from simswarm.scenario.inference import find_service_references, find_used_hosts
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.reachability import find_required_hosts, find_unknown_hosts
-from simswarm.scenario.service_data import find_service_data
+from simswarm.scenario.service_data import find_service_data, list_settings
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.networks import extract_service_name
-from simswarm.worlds.sim.machine.known_images import find_known_image
+from simswarm.worlds.sim.machine.known_images import KnownImage, find_known_image
 
 _LOOPBACK = ("localhost", "127.0.0.1")
+_CONFIGURATION = re.compile(r"/etc/|conf|\.(cnf|ya?ml|toml)\b")
+"""The signs of a configuration file, in which a server may set any port."""
 _DATABASE_HOST = re.compile(r"(?i).*(DB|DATABASE|PG|POSTGRES|MYSQL)_*HOST")
 
 
@@ -79,12 +81,10 @@ def _is_meant(mention: Mention, service: KnownService, services: Services) -> bo
     if not data.runs_server or image.holds in (None, "nothing"):
         return False
     programs = (name.rpartition("/")[2] for name in image.names)
-    # A scheme can have several parts, as in `jdbc:postgresql` and `postgresql+asyncpg`.
-    scheme = re.split("[+:]", mention.address.lower().rpartition("://")[0])
     if mention.host.lower() in (*programs, *image.protocols):
         return True
     has_port = image.port is not None and mention.address.endswith(f":{image.port}")
-    has_scheme = any(part in image.protocols for part in scheme)
+    has_scheme = _has_scheme_of(mention, image)
     has_key = image.holds == "database" and bool(_DATABASE_HOST.fullmatch(mention.place))
     is_loopback = mention.host.lower() in _LOOPBACK
     return (has_port or has_scheme or (has_key and is_loopback)) and not _has_clients(
@@ -147,6 +147,42 @@ def describe_loopback_hosts(audit_input: AuditInput) -> Iterator[str]:
                     f"container, that is the container itself; did you mean '{server.short_name}'?"
                 )
                 break
+
+
+def describe_unusual_ports(audit_input: AuditInput) -> Iterator[str]:
+    """Yield a "not checked" line for each call to a well-known server on a port that it lacks."""
+    services = Services(audit_input.scenario)
+    for caller in services:
+        if _get_declared_hosts(audit_input, caller) is not None:
+            continue
+        for mention in find_required_hosts(caller, services):
+            for server in services.resolve_from_caller(mention.host, caller):
+                if port := _find_missed_default_port(mention, server):
+                    yield (
+                        f"whether {caller.name} reaches {server.name} ({mention.evidence}): its "
+                        f"default port is {port}, and none of its settings names this one"
+                    )
+
+
+def _find_missed_default_port(mention: Mention, server: KnownService) -> int | None:
+    """Return a server's default port if an address is meant for it, but has another number."""
+    container = server.spec.task.container
+    data = find_service_data(server.name, container, None)
+    default, port = data.image.port, mention.address.rpartition(":")[2]
+    if default is None or not data.runs_server or not port.isdecimal() or int(port) == default:
+        return None
+    settings = " ".join((*list_settings(container), *container.command, *container.args))
+    if port in settings or container.configs or _CONFIGURATION.search(settings):
+        return None
+    # Any other address may be for another interface of the server, such as its metrics.
+    is_for_clients = _has_scheme_of(mention, data.image) or abs(int(port) - default) < 10
+    return default if is_for_clients else None
+
+
+def _has_scheme_of(mention: Mention, image: KnownImage) -> bool:
+    # A scheme can have several parts, as in `jdbc:postgresql` and `postgresql+asyncpg`.
+    parts = re.split("[+:]", mention.address.lower().rpartition("://")[0])
+    return any(part in image.protocols for part in parts)
 
 
 def describe_ambiguous_hosts(setup: Setup) -> Iterator[str]:

@@ -247,6 +247,8 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
                 "pin it to one node (node.hostname == NAME) and fail over by hand, or use storage "
                 "that only one node can attach"
             )
+        case "two-writers" if profile.tasks > 1 and len(profile.eligible_nodes) == 1:
+            return Proposal("run one replica")
         case "two-writers" if profile.tasks > 1 and profile.storage.local:
             return Proposal(advise_on_copies(profile))
         case "two-writers" if not isinstance(finding.experiment, Release):

@@ -8,6 +8,7 @@ from simswarm.analysis.audit.assumptions import list_host_assumptions
 from simswarm.analysis.audit.checks.host_names import (
     describe_loopback_hosts,
     describe_misspelled_hosts,
+    describe_unusual_ports,
     list_unknown_hosts,
 )
 from simswarm.scenario.host_names import find_host_mentions
@@ -104,3 +105,23 @@ def test_localhost_next_to_an_unused_server_is_not_checked(tmp_path, environment
         "api": {"image": "api:1", "environment": environment},
     }
     assert len(list(describe_loopback_hosts(set_up(tmp_path, services).audit_input))) == is_doubtful
+
+
+@pytest.mark.parametrize(
+    ("address", "server", "is_doubtful"),
+    [
+        ("redis://cache:7000/0", {}, True),
+        ("cache:6380", {}, True),
+        ("redis://cache:6379/0", {}, False),
+        ("redis://cache/0", {}, False),
+        ("http://cache:9121", {}, False),
+        ("redis://cache:6380/0", {"command": "redis-server --port 6380"}, False),
+        ("redis://cache:6380/0", {"command": "redis-server /srv/redis.conf"}, False),
+    ],
+)
+def test_a_port_that_a_known_server_lacks_is_not_checked(tmp_path, address, server, is_doubtful):
+    services = {
+        "cache": {"image": "redis:7", **server},
+        "api": {"image": "api:1", "environment": {"REDIS_URL": address}},
+    }
+    assert len(list(describe_unusual_ports(set_up(tmp_path, services).audit_input))) == is_doubtful
