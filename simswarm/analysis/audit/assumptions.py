@@ -65,8 +65,10 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
     yield from merge_assumption_lines(map(str, settings))
     if constraints := _list_ineffective_exclusions(setup):
         yield f"{', '.join(constraints)} excludes no node, so fewer real nodes may be eligible"
-    if not all(profile.is_start_time_known for profile in setup.profiles.values()):
-        yield "a server listens 2 s after its start (images.IMAGE.listen)"
+    known = [name for name, profile in setup.profiles.items() if profile.is_start_time_known]
+    if len(known) < len(setup.profiles):
+        exception = f", except for {_abbreviate(known)}" if known else ""
+        yield f"a server listens 2 s after its start (images.IMAGE.listen){exception}"
     # A partition's finding names this assumption too, but without a finding it decides a PASS.
     if shared := [name for name, profile in setup.profiles.items() if profile.storage.seems_shared]:
         yield f"the directories of {', '.join(shared)} are shared, as their names suggest"

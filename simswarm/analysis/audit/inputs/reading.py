@@ -215,7 +215,6 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
             *scenario.origin.file_warnings,
             *describe_unprefixed_names(environment.applications.keys() - own, reading.stacks),
             *_describe_unknown_services(environment, own | others),
-            *_describe_other_image_tags(environment, scenario),
             *_describe_public_ports(reading),
         ),
     )
@@ -238,7 +237,8 @@ def _add_declarations(audit_input: AuditInput, reading: Reading, *, is_older: bo
                 return audit_input
             problems = (problem for problem in errors.problems if problem.is_error)
             raise ScenarioErrors(map(declarations.locate_problem, problems)) from None
-    warnings = (*audit_input.warnings, *declarations.warnings)
+    other_tags = _describe_other_image_tags(data.get("images", {}), reading.scenario)
+    warnings = (*audit_input.warnings, *declarations.warnings, *other_tags)
     return replace(audit_input, data=data, declarations=declarations, warnings=warnings)
 
 
@@ -304,9 +304,8 @@ def _describe_public_ports(reading: Reading) -> Iterator[str]:
                 yield f"{problem.file}:{problem.line}: {problem.message}"
 
 
-def _describe_other_image_tags(environment: Scenario, audited: Scenario) -> Iterator[str]:
+def _describe_other_image_tags(entries: Collection[str], audited: Scenario) -> Iterator[str]:
     """Yield a warning for each image of which `images` describes only other tags."""
-    entries = environment.images
     for image in dict.fromkeys(spec.task.container.image for spec in audited.services):
         others = [name for name in entries if repository(name) == repository(image)]
         if others and find_matching_image_name(image, entries) not in entries:

@@ -46,3 +46,13 @@ def test_a_database_without_a_password_setting_is_assumed_to_be_initialized(tmp_
     setup = build_setup(read(tmp_path, {"image": "mariadb:11", "environment": environment}))
     summaries = [assumption.summary for assumption in list_routine_assumptions(setup)]
     assert any("an initialized volume" in text for text in summaries) == (not environment)
+
+
+def test_a_declared_image_without_its_tag_gets_a_warning(tmp_path):
+    stack = {
+        "services": {"app": {"image": "app:1"}},
+        "x-simswarm": {"images": {"app": {"listen": "9s"}}},
+    }
+    (tmp_path / "stack.yml").write_text(format_scenario_data({"version": "3.9", **stack}))
+    (warning,) = read_audit_input([tmp_path / "stack.yml"], InputOptions()).warnings
+    assert "doesn't apply to app:1" in warning
