@@ -209,14 +209,31 @@ def _needs_files_on_several_nodes(profile: Profile) -> bool:
     return reads_directory and len(profile.eligible_nodes) > 1
 
 
-def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
-    """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
-    audit_input, profiles = setup.audit_input, setup.profiles.values()
+def _list_container_assumptions(profiles: Collection[Profile]) -> Iterator[RoutineAssumption]:
+    """Yield the assumptions under which the containers start and serve requests."""
     yield RoutineAssumption(
         "correct ports, settings and health checks",
         "the images aren't executed: each program starts with its settings, listens on the ports "
         "that the stack names, and passes its health check once it listens",
     )
+    if databases := [profile.name for profile in profiles if _lacks_initial_password(profile)]:
+        yield RoutineAssumption(
+            f"an initialized volume for {_abbreviate(databases)}, without a password setting",
+            f"the data directory of {', '.join(databases)} is initialized already; without a "
+            "password setting, the image exits on an empty volume",
+        )
+    if bound := [profile.name for profile in profiles if _needs_files_on_several_nodes(profile)]:
+        yield RoutineAssumption(
+            f"each node has the mounted files of {_abbreviate(bound)}",
+            f"the sources of the bind mounts of {', '.join(bound)} exist on every eligible node; "
+            "Swarm doesn't copy them, and rejects a task without them",
+        )
+
+
+def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
+    """Yield the assumptions that nearly every audit makes, each with the setting to override it."""
+    audit_input, profiles = setup.audit_input, setup.profiles.values()
+    yield from _list_container_assumptions(profiles)
     for setting in filter(_is_external_object, audit_input.assumptions):
         yield RoutineAssumption("external objects exist", str(setting))
     if unreached := [profile.name for profile in profiles if profile.route is None]:
@@ -237,18 +254,6 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"a corrected route to {_abbreviate(idealized)}",
             f"the results for releases of {', '.join(idealized)} apply only after the proxy's "
             "route is corrected",
-        )
-    if databases := [profile.name for profile in profiles if _lacks_initial_password(profile)]:
-        yield RoutineAssumption(
-            f"an initialized volume for {_abbreviate(databases)}, without a password setting",
-            f"the data directory of {', '.join(databases)} is initialized already; without a "
-            "password setting, the image exits on an empty volume",
-        )
-    if bound := [profile.name for profile in profiles if _needs_files_on_several_nodes(profile)]:
-        yield RoutineAssumption(
-            f"each node has the mounted files of {_abbreviate(bound)}",
-            f"the sources of the bind mounts of {', '.join(bound)} exist on every eligible node; "
-            "Swarm doesn't copy them, and rejects a task without them",
         )
     for text in list_memory_assumptions(audit_input):
         yield RoutineAssumption("enough memory", text)
