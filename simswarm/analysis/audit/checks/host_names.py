@@ -140,8 +140,12 @@ def describe_loopback_hosts(audit_input: AuditInput) -> Iterator[str]:
         for mention in find_host_mentions(container):
             if mention.host.lower() not in _LOOPBACK:
                 continue
-            others = (service for service in services if service.stack == caller.stack)
-            if server := next((one for one in others if _is_meant(mention, one, services)), None):
+            servers = (
+                service
+                for service in services
+                if service.stack == caller.stack and _is_meant(mention, service, services)
+            )
+            if server := next(servers, None):
                 yield (
                     f"whether {caller.name} reaches {server.name} ({mention.evidence}): in a "
                     f"container, that is the container itself; did you mean '{server.short_name}'?"
