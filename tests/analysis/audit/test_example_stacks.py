@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
 from simswarm.cli.app import run
 
@@ -75,7 +76,8 @@ def test_two_stacks_with_one_file_name_get_different_pins(capsys):
     def get_constraint(stack: str) -> str:
         override = Path("same-label", stack, "fixes.yml")
         audit(capsys, f"same-label/{stack}/stack.yml", "--fix", str(override))
-        (line,) = [line for line in override.read_text().splitlines() if "constraints" in line]
-        return line
+        service = yaml.safe_load(override.read_text())["services"]["db"]
+        (constraint,) = service["deploy"]["placement"]["constraints"]
+        return str(constraint)
 
     assert get_constraint("wiki") != get_constraint("forum")
