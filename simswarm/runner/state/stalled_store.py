@@ -25,11 +25,11 @@ def find_expired_ready_nodes(leader: Manager) -> list[str]:
     dispatcher = leader.find_control_loop(Dispatcher.owner)
     if not isinstance(dispatcher, Dispatcher):
         return []
-    sessions = dispatcher._sessions.by_node  # An expiry leaves no trace record until it commits.
+    # An expiry leaves no trace record until it commits, so only the dispatcher knows of it.
     return sorted(
         node.name
         for node in leader.store.find(Node)
-        if node.status.state is NodeState.READY and node.id not in sessions
+        if node.status.state is NodeState.READY and not dispatcher.has_session(node.id)
     )
 
 

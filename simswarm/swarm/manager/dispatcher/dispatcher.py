@@ -181,6 +181,10 @@ class Dispatcher(ControlLoop):
         self._down: dict[str, TimerKey] = {}
         """Timers that orphan the tasks of nodes that are down, by node id."""
 
+    def has_session(self, node_id: str) -> bool:
+        """Return True if a node has a session, or the placeholder of one, that hasn't expired."""
+        return node_id in self._sessions.by_node
+
     # ── control loop ─────────────────────────────────────────────────────────────────────────
 
     def start(self) -> None:
