@@ -495,7 +495,7 @@ def _validate_value(
             SchemaViolation(
                 path,
                 _format_type_error(effective.types),
-                _suggest_type_fix(effective, value),
+                _suggest_type_fix(effective, value, path),
                 is_type=True,
             )
         )
@@ -518,9 +518,12 @@ def _format_type_error(types: tuple[str, ...]) -> str:
     return f"must be a {', '.join(others)} or {last}" if others else f"must be a {last}"
 
 
-def _suggest_type_fix(schema: Schema, value: Any) -> str:
+def _suggest_type_fix(schema: Schema, value: Any, path: Path) -> str:
     if schema.format == "duration" and isinstance(value, int | float):
         return f"add a unit to the duration: {format_go_value(value)}s"
+    if path[-1:] == ("memory",) and isinstance(value, int) and value < 2**20:
+        # In quotes, the number would be a size of less than 1 MiB, which Swarm refuses.
+        return f"add a unit to the size, as in {value}M"
     if isinstance(value, int | float) and "string" in schema.types:
         return f"put the value in quotes: '{format_go_value(value)}'"
     if "boolean" in schema.types and isinstance(value, str):

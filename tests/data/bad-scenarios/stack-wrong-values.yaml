@@ -7,5 +7,6 @@
 # expect: E160 wrong-values.yml:12:13 expected a value such as 8080:80
 # expect: E160 wrong-values.yml:13:51 add a unit to the duration: 5s
 # expect: E160 wrong-values.yml:14:10 write true or false, without quotes
+# expect: E160 wrong-values.yml:15:43 add a unit to the size, as in 512M
 simswarm: 1
 stack: ./stacks/wrong-values.yml

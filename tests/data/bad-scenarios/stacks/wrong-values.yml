@@ -12,3 +12,4 @@ services:
     ports: ["80:http"]
     healthcheck: {test: curl localhost, interval: 5}
     tty: "yes"
+    deploy: {resources: {limits: {memory: 512}}}
