@@ -23,6 +23,7 @@ from simswarm.runner.results.default_network import (
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.proxies import detect_proxy_program
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.words import plural
@@ -242,10 +243,13 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
             f"assumed to receive no requests: {', '.join(unreached)} (applications.SERVICE.calls)",
         )
     if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
+        advice = "audit its stack file too"
+        if any(map(detect_proxy_program, setup.services)):
+            advice = "no audited proxy with a published port is known to route there"
         yield RoutineAssumption(
             "the proxy uses virtual IPs",
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
-            "as Traefik does by default, loses more requests: audit its stack file too",
+            f"as Traefik does by default, loses more requests: {advice}",
         )
     if idealized := [
         profile.name for profile in profiles if profile.route and profile.route.is_idealized

@@ -323,6 +323,9 @@ def _check_networks(
     hint = f"set traefik.{provider.label_groups[0]}.network={example} in deploy.labels"
     if proxy is not None and len(usable) > 1:
         hint += f" ({' or '.join(map(repr, usable[1:]))} would work too)"
+    labels = select_traefik_labels(service.spec.labels)
+    if "traefik.swarm.network" in labels and "swarm" not in provider.label_groups:
+        hint += "; Traefik reads traefik.swarm.network only from version 3.2.2"
     if wanted == ANY_NETWORK:
         message = f"Traefik picks one of the networks of '{name}' at random: {', '.join(networks)}"
         if provider.swarm == "unknown":

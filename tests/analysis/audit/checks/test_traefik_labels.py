@@ -131,3 +131,11 @@ def test_routes_that_fail_for_different_reasons_have_different_causes(tmp_path):
         (probe,) = list_probes(setup)
         causes.append(identify_causes(probe.weakness, setup.profiles["web"], probe))
     assert causes[0].isdisjoint(causes[1])
+
+
+def test_the_advice_says_that_an_older_traefik_ignores_the_swarm_label(tmp_path):
+    service = web("front", "back", labels=ROUTE | {"traefik.swarm.network": "front"})
+    proxy = traefik() | {"image": "traefik:v3.1"}
+    (probe,) = list_probes(set_up(tmp_path, {"proxy": proxy, "web": service}))
+    assert probe.fix_description.startswith("set traefik.docker.network=")
+    assert probe.fix_description.endswith("reads traefik.swarm.network only from version 3.2.2")

@@ -178,3 +178,11 @@ def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     audit_input = subject_of(tmp_path, {"app": app})
     assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
     assert any(text.startswith("the proxy of app uses the virtual IP") for _, text in assumed)
+
+
+def test_a_proxy_in_the_audited_stack_is_not_said_to_be_missing(tmp_path):
+    app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
+    audit_input = subject_of(tmp_path, {"app": app, "proxy": {"image": "traefik:v3.3"}})
+    assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
+    (text,) = [text for _, text in assumed if text.startswith("the proxy of app")]
+    assert text.endswith("no audited proxy with a published port is known to route there")
