@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -23,6 +24,7 @@ from simswarm.analysis.audit.fixes.changes import Changes
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
 from simswarm.swarm.base.words import plural
@@ -245,6 +247,28 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
             table[name][column] = cell._replace(is_lower_bound=cell.seconds < INDEFINITE)
     unchecked = setup.audit_input.missing.unchecked_services
     return {name: cells for name, cells in table.items() if name not in unchecked}
+
+
+def describe_hidden_downtimes(report: Report) -> str:
+    """Name the services that have no downtime of their own while a service that they call is down.
+
+    Return an empty string if there are none. Only the calls on each service's shortest route count.
+    """
+    callers: dict[str, None] = {}
+    callees: dict[str, None] = {}
+    for callee, cells in report.effects.items():
+        route = report.profiles[callee].route
+        if route is None:
+            continue
+        # A proxy keeps serving its other backends.
+        on_route = [name for name in route.path[:-1] if name not in get_route_proxies(route)]
+        for caller, column in product(on_route, COLUMNS):
+            own = report.effects.get(caller, {}).get(column)
+            if own is not None and not own.seconds and column in cells and cells[column].seconds:
+                callers[caller] = callees[callee] = None
+    if not callers:
+        return ""
+    return f"requests to {', '.join(callers)} can still fail while {' or '.join(callees)} is down"
 
 
 def _replaces_task(setup: Setup, experiment: Experiment, name: str, effect: Effect) -> bool:

@@ -20,6 +20,8 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         finding = entry.finding
         name = " of ".join(filter(None, finding.key))
         message = f"{finding.message}: {finding.cause}"
+        if not entry.is_new:
+            message += " (not new)"
         proposal = entry.fix.description if entry.fix else entry.advice
         if entry.fix and entry.fix.left:
             proposal += f" (tested, but {entry.fix.left.message})"

@@ -19,7 +19,7 @@ from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NO
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.output.override_file import format_manual_edits
-from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report
+from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report, describe_hidden_downtimes
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.files.problems import Place
 from simswarm.scenario.loading.write import format_flow_style
@@ -120,6 +120,10 @@ class TextReport:
     def _format_entry(self, entry: Entry) -> Iterator[str]:
         finding, fix = entry.finding, entry.fix
         message = f"{finding.message} [{finding.check}]"
+        if entry.accepted:
+            message += " (accepted)"
+        elif not entry.is_actionable:
+            message += " (limitation)"
         yield from self._format_headline(finding.severity.upper(), message, finding.place)
         yield from self._format_field(
             "cause", finding.cause + ("" if entry.is_new else " (not new)")
@@ -192,16 +196,19 @@ class TextReport:
             yield from self._wrap("- ", self._explain_dash())
 
     def _explain_dash(self) -> str:
-        """Explain `-`, which says less for a service that the experiments send no requests to."""
+        """Explain `-`, and name the services whose requests may fail nevertheless."""
+        parts = ["no downtime"]
+        if dependencies := describe_hidden_downtimes(self.report):
+            parts.append(dependencies)
         unreached = [
             name
             for name, cells in self.report.effects.items()
             if self.report.profiles[name].route is None and _format_cell(cells.get("deploy")) == "-"
         ]
-        if not unreached:
-            return "no downtime"
-        names = ", ".join(unreached)
-        return f"no downtime; a deploy of {names} may still fail requests, since none were sent"
+        if unreached:
+            names = ", ".join(unreached)
+            parts.append(f"a deploy of {names} may still fail requests, since none were sent")
+        return "; ".join(parts)
 
     def _format_unchecked(self) -> Iterator[str]:
         for reason in self.report.unchecked:

@@ -8,6 +8,7 @@ import pytest
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.output.page.table import render_table
 from simswarm.analysis.audit.output.saving import save_generated_file, suggest_override_name
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.summary import summarize
@@ -48,6 +49,18 @@ def test_a_dash_says_that_no_requests_were_sent(tmp_path):
     report = audited(tmp_path, {"worker": worker}, cluster=ONE_NODE)
     lines = list(TextReport(report, summarize(report), None).format_short())
     assert lines[2].startswith("- no downtime; a deploy of worker may still fail requests")
+
+
+@pytest.mark.slow
+def test_a_dash_names_the_dependency_that_is_down(tmp_path):
+    web = {"image": "web:1", "ports": ["80:80"], "deploy": {"mode": "global"}}
+    web["environment"] = {"DATABASE_URL": "postgres://db:5432/shop"}
+    services = {"web": web, "db": {"image": "postgres:16"}}
+    report = audited(tmp_path, services, cluster={"managers": 3, "workers": 0})
+    assert report.effects["web"]["node failure"].seconds == 0
+    note = "requests to web can still fail while db is down"
+    assert f"- no downtime; {note}" in TextReport(report, summarize(report), None).format_short()
+    assert note in render_table(report)
 
 
 @pytest.mark.slow

@@ -97,3 +97,18 @@ def test_limitations_fail_only_a_strict_audit(report):
 def test_an_unchecked_part_makes_a_passing_audit_undecided(report):
     assert summarize(replace(only(report, "db"), unchecked=("x",))).verdict == "undecided"
     assert summarize(replace(report, unchecked=("x",))).verdict == "fail"
+
+
+def test_verbose_headlines_mark_the_limitations(report):
+    lines = TextReport(report, summarize(report), None, width=10_000).format_verbose()
+    outages = [line for line in lines if line.startswith("OUTAGE")]
+    assert any("[single-node] (limitation)" in line for line in outages)
+    assert all("(limitation)" not in line for line in outages if "[never-restarted]" in line)
+
+
+def test_ci_results_mark_the_findings_that_are_not_new(report):
+    first, *others = report.entries
+    compared = replace(report, entries=(replace(first, is_new=False), *others))
+    old, new, *_ = build_ci_outcomes(compared, Threshold())
+    assert "(not new)" in old.message
+    assert "(not new)" not in new.message

@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS, format_seconds
-from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report, get_report_column
+from simswarm.analysis.audit.report import (
+    COLUMNS,
+    Cell,
+    Entry,
+    Report,
+    describe_hidden_downtimes,
+    get_report_column,
+)
 from simswarm.report.viewer.page import escape_html
 
 
@@ -31,9 +38,13 @@ def render_table(report: Report) -> str:
         entries = [entry for entry in report.entries if entry.finding.service in (service, None)]
         row = "".join(_render_cell(cells.get(column), column, entries) for column in COLUMNS)
         rows.append(f'<tr><th scope="row">{escape_html(service)}</th>{row}</tr>')
+    note = ""
+    if hidden := describe_hidden_downtimes(report):
+        note = f'<p class="muted">Even without a downtime, {escape_html(hidden)}.</p>'
     return (
         '<section id="downtime"><h2>Longest downtime</h2>'
-        f"<table><thead><tr>{head}</tr></thead><tbody>{''.join(rows)}</tbody></table></section>"
+        f"<table><thead><tr>{head}</tr></thead><tbody>{''.join(rows)}</tbody></table>"
+        f"{note}</section>"
     )
 
 
