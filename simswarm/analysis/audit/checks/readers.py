@@ -99,21 +99,22 @@ def describe_separated_writers(setup: Setup) -> Iterator[str]:
 
     It isn't a finding, because a volume's name may be reused for data that is meant to be separate.
     """
-    for one, other, data in _list_separated_writers(setup):
-        if not _run_same_program(one, other):
+    for first, second, data in _list_separated_writers(setup):
+        if not _run_same_program(first, second):
             yield (
-                f"whether {one.name} and {other.name} need the same files: they aren't pinned to "
-                f"the same node, and each node has its own {data}; give them the same constraints, "
-                f"use shared storage (audit.shared), or give each a {data.kind} of its own"
+                f"whether {first.name} and {second.name} need the same files: they aren't pinned "
+                f"to the same node, and each node has its own {data}; give them the same "
+                "constraints, use shared storage (audit.shared), or give each a "
+                f"{data.kind} of its own"
             )
 
 
 def list_separate_files_assumptions(setup: Setup) -> Iterator[str]:
     """Yield an assumption for instances of one program that have their files on different nodes."""
     groups: dict[Data, dict[str, None]] = {}
-    for one, other, data in _list_separated_writers(setup):
-        if _run_same_program(one, other):
-            groups.setdefault(data, {}).update(dict.fromkeys((one.name, other.name)))
+    for first, second, data in _list_separated_writers(setup):
+        if _run_same_program(first, second):
+            groups.setdefault(data, {}).update(dict.fromkeys((first.name, second.name)))
     for data, names in groups.items():
         yield (
             f"assumed that {', '.join(names)} don't need each other's files: each node has its "
@@ -130,19 +131,19 @@ def _list_separated_writers(setup: Setup) -> Iterator[tuple[Profile, Profile, Da
         if profile.eligible_nodes and not _can_move(profile)
         if profile.storage.can_share_files and not profile.quorum
     ]
-    for one, other in combinations(writers, 2):
-        for data in one.storage.local:
-            if data in other.storage.local and data not in one.storage.unnamed:
-                is_uncertain = _depends_on_assumed_labels(setup, _Reading(one, data, (other,)))
-                is_uncertain &= _depends_on_assumed_labels(setup, _Reading(other, data, (one,)))
-                if is_uncertain or set(one.eligible_nodes) != set(other.eligible_nodes):
-                    yield one, other, data
+    for first, second in combinations(writers, 2):
+        for data in first.storage.local:
+            if data in second.storage.local and data not in first.storage.unnamed:
+                is_uncertain = _depends_on_assumed_labels(setup, _Reading(first, data, (second,)))
+                is_uncertain &= _depends_on_assumed_labels(setup, _Reading(second, data, (first,)))
+                if is_uncertain or set(first.eligible_nodes) != set(second.eligible_nodes):
+                    yield first, second, data
                     break
 
 
-def _run_same_program(one: Profile, other: Profile) -> bool:
-    first, second = one.spec.task.container, other.spec.task.container
-    return (first.image, first.command, first.args) == (second.image, second.command, second.args)
+def _run_same_program(first: Profile, second: Profile) -> bool:
+    containers = (first.spec.task.container, second.spec.task.container)
+    return len({(item.image, item.command, item.args) for item in containers}) == 1
 
 
 def _can_move(profile: Profile) -> bool:
