@@ -20,7 +20,7 @@ from simswarm.analysis.audit.experiments.expectations import (
 from simswarm.analysis.audit.experiments.kinds import Experiment
 from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.experiments.weakness import SEVERITIES, Severity, Weakness
+from simswarm.analysis.audit.experiments.weakness import SEVERITIES, Obstacle, Severity, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
@@ -57,6 +57,8 @@ class Finding:
     """The identity of `cause`, by which findings are matched across versions of the stack."""
     alternatives: tuple[Finding, ...] = ()
     """The less severe findings with the same check and service, but with other causes."""
+    obstacle: Obstacle | None = None
+    """The reason why the service's tasks can't run, if that reason needs advice of its own."""
 
     @property
     def key(self) -> Key:
@@ -108,6 +110,7 @@ def build_finding(
         at=context.observation.fault_at,
         order=_compute_sort_key(weakness, profile),
         causes=identify_causes(weakness, profile, context.experiment),
+        obstacle=weakness.obstacle,
     )
 
 

@@ -8,7 +8,6 @@ finding is actionable, even if the user has to write the change.
 from __future__ import annotations
 
 from simswarm.analysis.audit.checks.findings import Finding
-from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.experiments.kinds import Release
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
@@ -33,7 +32,7 @@ def explain_limitation(setup: Setup, finding: Finding) -> str | None:
     if profile is None:
         return None
     match finding.check:
-        case _ if finding.severity == "outage" and finding.cause.startswith(NEEDS_FAILED_SERVICE):
+        case _ if finding.severity == "outage" and finding.obstacle == "failed-dependency":
             return None
         case "quorum" if not isinstance(finding.experiment, Release):
             return _explain_lost_quorum(setup, profile)

@@ -23,12 +23,9 @@ from simswarm.scenario.model.audit import Check
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 
-NEEDS_FAILED_SERVICE = "it can't run without a service that is down too"
 _SINGLE_NODE_CAUSE = (
     "only one node is eligible to run the service, so that node is a single point of failure"
 )
-
-
 _SINGLE_REPLICA_CAUSE = (
     "the service's only replica is a single point of failure until Swarm has replaced it"
 )
@@ -92,11 +89,13 @@ def _report_failover_downtime(
     length = "indefinitely" if seconds == INDEFINITE else f"for {format_seconds(seconds)}"
     message = f"{name} is down {length} when {crash.description} fails"
     cause = "Swarm may place all tasks of the service there, creating a single point of failure"
+    assumptions = list_start_assumptions(profile)
     if effect.failed_needs:
-        cause = _explain_failed_needs(name, effect)
         if seconds == INDEFINITE:  # More replicas would need the same service.
             check = "single-zone" if crash.domain else "single-node"
-    elif check == "single-replica":
+        weakness = _report_failed_needs(check, message, name, effect)
+        return weakness._replace(keys=REPLICAS_KEY, seconds=seconds, assumptions=assumptions)
+    if check == "single-replica":
         usual = _compute_downtime_without_election(context, name)
         downtime = f"{format_seconds(seconds)} after a node failure"
         if 0 < usual < seconds - UPDATE_MONITOR / SECOND:
@@ -107,17 +106,21 @@ def _report_failover_downtime(
         message, cause = f"{name} is down for {downtime}", _SINGLE_REPLICA_CAUSE
     elif check == "patching":
         cause = "maintenance leaves all replicas on that node, and Swarm does not rebalance them"
-    return Weakness(check, message, cause, REPLICAS_KEY, seconds, list_start_assumptions(profile))
+    return Weakness(check, message, cause, REPLICAS_KEY, seconds, assumptions)
 
 
-def _explain_failed_needs(name: str, effect: Effect) -> str:
-    cause = f"{NEEDS_FAILED_SERVICE}: {', '.join(effect.failed_needs)} (applications.{name}.needs)"
+def _report_failed_needs(check: Check, message: str, name: str, effect: Effect) -> Weakness:
+    """Report that a service is down because a service that it needs is down."""
+    cause = (
+        f"it can't run without a service that is down too: {', '.join(effect.failed_needs)} "
+        f"(applications.{name}.needs)"
+    )
     if effect.is_down and effect.has_unbound_tasks:
         cause += (
             "; an election then interrupts the start of its new tasks, which stay out of DNS and "
             "the load balancer until `docker service update --force` (moby#35508)"
         )
-    return cause
+    return Weakness(check, message, cause, obstacle="failed-dependency")
 
 
 def _compute_downtime_without_election(context: Context, name: str) -> float:
@@ -157,14 +160,14 @@ def check_maintenance(context: Context, profile: Profile, effect: Effect) -> Wea
         return report_not_restarted(context, profile, effect, "is moved during maintenance")
     if effect.is_down and effect.failed_needs and effect.has_unbound_tasks:
         message = f"{profile.name} stays down after rolling maintenance"
-        return Weakness("patching", message, _explain_failed_needs(profile.name, effect))
+        return _report_failed_needs("patching", message, profile.name, effect)
     if effect.is_down or not effect.down:
         return None
     state = _describe_lost_quorum(profile) if profile.quorum else f"{profile.name} is down"
     message = f"{state} for {format_seconds(effect.down)} during rolling maintenance"
     if effect.failed_needs and len(profile.nodes) > 1:
-        cause = _explain_failed_needs(profile.name, effect)
-        return Weakness("patching", message, cause, REPLICAS_KEY, effect.down)
+        weakness = _report_failed_needs("patching", message, profile.name, effect)
+        return weakness._replace(keys=REPLICAS_KEY, seconds=effect.down)
     if len(profile.nodes) == 1 or effect.down * SECOND >= REBOOT + effect.start_time:
         cause = (
             _SINGLE_NODE_CAUSE

@@ -11,26 +11,22 @@ from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_m
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.constraints import Subject, parse, satisfies
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 
 NO_ELIGIBLE_NODE = "no available node satisfies the service's constraints"
-NO_NODE_SATISFIES = "no node of the cluster satisfies"
-ROOM_TAKEN = "other tasks can take its room first"
 
 
 def check_eligible_nodes(context: Context, profile: Profile) -> Weakness | None:
     """Return a weakness for a global service that has no eligible node in a known cluster."""
     if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None
-    mistake = find_constraint_mistake(profile.spec)
-    return Weakness(
-        "never-starts",
-        f"{profile.name} cannot run on any node{'' if mistake else ' of this cluster'}",
-        mistake.explanation if mistake else _name_unmet_constraints(context, profile),
-        CONSTRAINTS_KEY,
-        expectation={"at_end": f"services['{profile.name}'].running > 0"},
-    )
+    message = f"{profile.name} cannot run on any node"
+    if mistake := find_constraint_mistake(profile.spec):
+        weakness = Weakness("never-starts", message, mistake.explanation, CONSTRAINTS_KEY)
+    else:
+        weakness = _report_unmet_constraints(context, profile, f"{message} of this cluster")
+    return weakness._replace(expectation={"at_end": f"services['{profile.name}'].running > 0"})
 
 
 def check_startup(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
@@ -49,9 +45,7 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
     message = f"{name} can't run all its tasks on this cluster"
     if profile.nodes:
         return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
-    return Weakness(
-        "never-starts", message, _name_unmet_constraints(context, profile), CONSTRAINTS_KEY
-    )
+    return _report_unmet_constraints(context, profile, message)
 
 
 def check_first_deploy(context: Context) -> Iterator[tuple[str, Weakness]]:
@@ -63,22 +57,34 @@ def check_first_deploy(context: Context) -> Iterator[tuple[str, Weakness]]:
             weakness = Weakness(
                 "no-room",
                 f"the first deploy can leave {name} without a node (seed {observation.seed})",
-                f"{ROOM_TAKEN}: {effect.pending}",
+                f"other tasks can take its room first: {effect.pending}",
                 ("deploy", "resources"),
                 subjects=("the first deploy",),
+                obstacle="room-taken",
             )
             yield name, weakness
 
 
-def _name_unmet_constraints(context: Context, profile: Profile) -> str:
-    """Explain why a service has no eligible node, with each constraint that no node satisfies."""
+def _report_unmet_constraints(context: Context, profile: Profile, message: str) -> Weakness:
+    """Report a service without an eligible node, with each constraint that no node satisfies."""
     nodes = build_scheduler_nodes(context.setup.audit_input.scenario.cluster)
-    unmet = [
-        f"'{constraint}'"
+    unmet = tuple(
+        constraint
         for constraint in profile.spec.task.placement.constraints
         if not any(satisfies((constraint,), node) for node in nodes)
-    ]
-    return f"{NO_NODE_SATISFIES} {' or '.join(unmet)}" if unmet else NO_ELIGIBLE_NODE
+    )
+    weakness = Weakness("never-starts", message, NO_ELIGIBLE_NODE, CONSTRAINTS_KEY)
+    if not unmet:
+        return weakness._replace(obstacle="constraint-conflict")
+    quoted = " or ".join(f"'{constraint}'" for constraint in unmet)
+    needs_label = any(
+        constraint.equal and constraint.subject in (Subject.NODE_LABEL, Subject.ENGINE_LABEL)
+        for constraint in parse(unmet)
+    )
+    return weakness._replace(
+        cause=f"no node of the cluster satisfies {quoted}",
+        obstacle="missing-label" if needs_label else "unmet-constraint",
+    )
 
 
 def check_slow_release(

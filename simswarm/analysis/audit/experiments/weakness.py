@@ -15,6 +15,10 @@ SEVERITIES: tuple[Severity, ...] = get_args(Severity)
 """All severities, worst first."""
 SEVERITY_NOUNS: Mapping[str, str] = {"data": "data loss", "outage": "outage", "blip": "blip"}
 """The word for each severity in a report."""
+Obstacle = Literal[
+    "failed-dependency", "room-taken", "missing-label", "unmet-constraint", "constraint-conflict"
+]
+"""The reasons why a task can't run that need other advice than the usual fix of their check."""
 INDEFINITE = math.inf
 """The duration of a failure from which the service does not recover automatically."""
 
@@ -44,6 +48,7 @@ class Weakness(NamedTuple):
     """The names that distinguish this weakness from others of its check and service, such as
     unreachable hosts. They must not depend on nodes or durations; see `checks/causes.py`.
     """
+    obstacle: Obstacle | None = None
 
     @property
     def severity(self) -> Severity:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -15,13 +14,11 @@ from simswarm.analysis.audit.checks.doubtful_pins import (
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
-from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
-from simswarm.analysis.audit.checks.startup import NO_ELIGIBLE_NODE, NO_NODE_SATISFIES, ROOM_TAKEN
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY
+from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY, Obstacle
 from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal
 from simswarm.analysis.audit.fixes.releases import choose_start_period, propose_release_fix
@@ -45,7 +42,6 @@ from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.folders import Folders
 
-_REQUIRED_LABEL = re.compile(r"\.labels\.[^\s']+\s*==")
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
 _ADVICE = {
     "untagged-image": "add the tag of the version that runs now; an older one may refuse the data",
@@ -53,9 +49,24 @@ _ADVICE = {
     "quorum": "move each quorum member's data to a separate node, then pin the member there",
     "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
 }
+_OBSTACLE_ADVICE: dict[Obstacle, str] = {
+    "failed-dependency": (
+        "make that service survive the failure, or let this one keep running without it"
+    ),
+    "room-taken": "keep other services off its nodes with constraints, or make room there for all",
+    "missing-label": (
+        "add the label to a node (to the one with the data, if any), or correct the constraint"
+    ),
+    "unmet-constraint": "correct or remove that constraint, or add a node that satisfies it",
+    "constraint-conflict": (
+        "make sure that one available node satisfies all of its constraints together"
+    ),
+}
 _ROOM_ADVICE = {
     "insufficient resources": "lower the service's reservations",
-    "max replicas per node": "raise max_replicas_per_node, or run fewer replicas",
+    "max replicas per node": (
+        "raise max_replicas_per_node (tasks can then fail together), or run fewer replicas"
+    ),
     "host-mode port": "publish the port in ingress mode",
 }
 """The alternative to a further node, by the scheduler's reason for rejecting the present ones."""
@@ -96,8 +107,8 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
 
 def _find_advice(setup: Setup, finding: Finding) -> str | None:
     """Return the advice for a finding that no override file can fix, or None for any other."""
-    if finding.cause.startswith(NEEDS_FAILED_SERVICE):
-        return "make that service survive the failure, or let this one keep running without it"
+    if finding.obstacle == "failed-dependency":
+        return _OBSTACLE_ADVICE[finding.obstacle]
     match finding.check, finding.experiment:
         case "managers", Crash(domain=Domain(kind=kind)):
             return (
@@ -116,7 +127,7 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
             return (
                 advise_on_one_letter_volume(profile.spec)
                 or _advise_on_folders(setup, finding, profile)
-                or _advise_on_unsatisfied_constraint(finding)
+                or (finding.obstacle and _OBSTACLE_ADVICE[finding.obstacle])
                 or _ADVICE[finding.check]
             )
         case "update-stuck", _:
@@ -126,8 +137,8 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
 
 def _advise_on_room(finding: Finding, profile: Profile) -> str:
     """Return the ways to make room for a service's tasks."""
-    if finding.cause.startswith(ROOM_TAKEN):
-        return "keep other services off its nodes with constraints, or make room there for all"
+    if finding.obstacle == "room-taken":
+        return _OBSTACLE_ADVICE[finding.obstacle]
     crash = finding.experiment if isinstance(finding.experiment, Crash) else None
     # The scheduler names only the first obstacle on each node, which may hide a limit per node.
     nodes = len(set(profile.nodes) - set(crash.nodes if crash else ()))
@@ -142,19 +153,6 @@ def _advise_on_room(finding: Finding, profile: Profile) -> str:
     changes = (" and also " if limits else ", or ").join(options)
     further_node = advise_on_further_node(profile)
     return f"{further_node}, or {changes}" if changes else further_node
-
-
-def _advise_on_unsatisfied_constraint(finding: Finding) -> str | None:
-    """Return advice if no node satisfies a constraint."""
-    if finding.cause == NO_ELIGIBLE_NODE:
-        return "make sure that one available node satisfies all of its constraints together"
-    if not finding.cause.startswith(NO_NODE_SATISFIES):
-        return None
-    if _REQUIRED_LABEL.search(finding.cause):
-        return (
-            "add the label to a node (to the one with the data, if any), or correct the constraint"
-        )
-    return "correct or remove that constraint, or add a node that satisfies it"
 
 
 def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:

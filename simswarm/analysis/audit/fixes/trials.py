@@ -8,7 +8,6 @@ from typing import Any
 
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.findings import Finding, Key
-from simswarm.analysis.audit.checks.nodes import NEEDS_FAILED_SERVICE
 from simswarm.analysis.audit.experiments.kinds import Experiment, Release, TaskExit
 from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.weakness import compute_downtime
@@ -251,7 +250,7 @@ def _describe_dependent_outages(side_effects: Sequence[Finding]) -> list[str]:
     names = {
         effect.service or ""
         for effect in side_effects
-        if effect.severity == "outage" and effect.cause.startswith(NEEDS_FAILED_SERVICE)
+        if effect.severity == "outage" and effect.obstacle == "failed-dependency"
     }
     if not names:
         return []

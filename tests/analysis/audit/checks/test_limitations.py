@@ -33,6 +33,7 @@ def propose(tmp_path, service, check, severity, **scenario):
         alternatives=(),
         experiment=Crash(("m1",)),
         cause="",
+        obstacle=None,
     )
     setup = Setup(audit_input, profiles, SimpleNamespace(services=profiles))
     return build_proposals(setup, [finding])[finding.key]

@@ -85,10 +85,13 @@ def test_a_first_deploy_that_fails_with_some_seeds_is_a_finding(tmp_path):
     assert results.describe_unchecked() == ()
 
 
+RAISE_LIMIT = "raise max_replicas_per_node (tasks can then fail together), or run fewer replicas"
+
+
 @pytest.mark.parametrize(
     ("limit", "ending"),
     [
-        (1, "reservations and also raise max_replicas_per_node, or run fewer replicas"),
+        (1, "reservations and also " + RAISE_LIMIT),
         (2, "reservations"),
     ],
 )

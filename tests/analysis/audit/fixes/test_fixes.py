@@ -35,6 +35,7 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
         SimpleNamespace(
             alternatives=(),
             cause="",
+            obstacle=None,
             experiment=Release(name, "good"),
             check=check,
             service=name,
@@ -145,6 +146,7 @@ def describe_fix(audit_input, check, services=("app",)):
         SimpleNamespace(
             alternatives=(),
             cause="",
+            obstacle=None,
             experiment=None,
             check=kind,
             service=name,
@@ -180,6 +182,7 @@ def test_advice_on_a_constraint_protects_the_data_that_its_label_pins(tmp_path):
     found = SimpleNamespace(
         alternatives=(),
         cause="",
+        obstacle=None,
         experiment=None,
         check=key[0],
         service="app",
