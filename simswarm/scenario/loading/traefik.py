@@ -336,6 +336,9 @@ def _check_networks(
     if wanted in shared:
         full_name = f"{traefik.stack_name}_{wanted}"
         hint = f"write {full_name} with the stack's name, or give the network a `name`"
+    elif wanted in service.names:
+        full_name = f"{traefik.stack_name}_{wanted}"
+        hint += f"; Docker calls that network {full_name}, and Traefik isn't attached to it"
     elif backend.network:
         hint = did_you_mean(wanted, usable) or hint
     message = f"'{name}' is on no network named '{wanted}', so Traefik picks one at random"
