@@ -86,6 +86,11 @@ def _build_update_settings(
         keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
         keys["healthcheck", "start_period"] = f"{choose_start_period(setup, profile) // SECOND}s"
         parts.append("a health check")
+        if not has_spare_task:
+            tradeoff.append(
+                f"the health check of {profile.name} also detects a release that hangs instead of "
+                "exiting, but lengthens each downtime by up to its interval"
+            )
     if can_overlap and not profile.starts_first:
         set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
