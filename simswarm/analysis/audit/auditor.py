@@ -28,6 +28,7 @@ from simswarm.analysis.audit.checks.host_names import (
     describe_unusual_ports,
 )
 from simswarm.analysis.audit.checks.limitations import explain_limitation
+from simswarm.analysis.audit.checks.listen_addresses import describe_loopback_servers
 from simswarm.analysis.audit.checks.readers import (
     describe_doubtful_readers,
     describe_separated_writers,
@@ -191,6 +192,7 @@ class _AuditState:
             *describe_independent_servers(results.setup),
             *describe_misspelled_hosts(audit_input),
             *describe_loopback_hosts(audit_input),
+            *describe_loopback_servers(results.setup),
             *describe_unusual_ports(audit_input),
             *describe_missing_secrets(results.setup),
         )

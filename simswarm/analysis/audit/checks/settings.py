@@ -48,7 +48,7 @@ _VARIANT = re.compile(
 """A word after the version in a tag, unless it marks a pre-release or is a commit hash."""
 
 
-class _Setting(NamedTuple):
+class Setting(NamedTuple):
     """A variable, or an argument with its value."""
 
     name: str
@@ -72,7 +72,7 @@ def check_settings(change: Change) -> Iterator[DataRisk]:
     for name in dict.fromkeys(setting.name for setting in changed):
         old_values = [setting.value for setting in before if setting.name == name]
         new_values = [setting.value for setting in after if setting.name == name]
-        added = [_Setting(name, value) for value in new_values if value not in old_values]
+        added = [Setting(name, value) for value in new_values if value not in old_values]
         if name in leaving or any(_is_unmounted_path(change.after, setting) for setting in added):
             yield Doubt(f"{name} {_UNMOUNTED}")
         elif any(_is_below_database_directory(change.after, setting) for setting in added):
@@ -120,7 +120,7 @@ def describe_unmounted_paths(setup: Setup) -> Iterator[str]:
             continue
         # Any flag of a database may move its data. Otherwise, the setting's name must say so.
         is_server = storage.is_database and storage.data.runs_server
-        flags = _list_arguments(profile) if is_server else []
+        flags = list_arguments(profile) if is_server else []
         for setting in dict.fromkeys(_list_settings(profile)):
             is_flag = setting in flags and setting.name != _ARGUMENT
             may_move_data = is_flag or _DATA_NAME.search(setting.name)
@@ -131,34 +131,35 @@ def describe_unmounted_paths(setup: Setup) -> Iterator[str]:
                 )
 
 
-def _list_settings(profile: Profile) -> list[_Setting]:
+def _list_settings(profile: Profile) -> list[Setting]:
     variables = (text.partition("=") for text in profile.spec.task.container.env)
-    return [*(_Setting(name, value) for name, _, value in variables), *_list_arguments(profile)]
+    return [*(Setting(name, value) for name, _, value in variables), *list_arguments(profile)]
 
 
-def _list_arguments(profile: Profile) -> list[_Setting]:
+def list_arguments(profile: Profile) -> list[Setting]:
+    """Return the flags of a service's command with their values, and its other words."""
     container = profile.spec.task.container
-    settings: list[_Setting] = []
+    settings: list[Setting] = []
     for text in " ".join((*container.command, *container.args)).split():
         word = text.strip("\"';")
         flag = settings[-1].name if settings and not settings[-1].value else ""
         assignment = _ASSIGNMENT.fullmatch(word)
         if assignment and word.startswith("-"):
-            settings.append(_Setting(assignment[1], assignment[2]))
+            settings.append(Setting(assignment[1], assignment[2]))
         elif word.startswith("--"):
-            settings.append(_Setting(word, ""))
+            settings.append(Setting(word, ""))
         elif word.startswith("-"):  # The value may be attached, as in `-pSECRET`.
-            settings.append(_Setting(word[:2], word[2:]))
+            settings.append(Setting(word[:2], word[2:]))
         elif assignment and flag == "-c":  # as in `postgres -c name=value`
-            settings[-1] = _Setting(assignment[1], assignment[2])
+            settings[-1] = Setting(assignment[1], assignment[2])
         elif flag:
-            settings[-1] = _Setting(flag, word)
+            settings[-1] = Setting(flag, word)
         else:
-            settings.append(_Setting(_ARGUMENT, word))
+            settings.append(Setting(_ARGUMENT, word))
     return settings
 
 
-def _is_unmounted_path(profile: Profile, setting: _Setting) -> bool:
+def _is_unmounted_path(profile: Profile, setting: Setting) -> bool:
     """Return True if a setting may direct a program to keep data in its container."""
     match = _PATH.fullmatch(setting.value)
     if match is None or is_secret(*setting) or _URL_PATH_NAME.search(setting.name):
@@ -179,7 +180,7 @@ def _is_unmounted_path(profile: Profile, setting: _Setting) -> bool:
     return not any(is_inside(path, directory) for directory in known)
 
 
-def _is_below_database_directory(profile: Profile, setting: _Setting) -> bool:
+def _is_below_database_directory(profile: Profile, setting: Setting) -> bool:
     if not profile.storage.is_database or NOT_DATA.search(f"{setting.name} {setting.value}"):
         return False
     directories = [entry.path for entry in profile.storage.data.directories if entry.is_exact]
