@@ -49,6 +49,8 @@ def identify_causes(
     if not causes:
         subjects = weakness.subjects or (".".join(weakness.keys),)
         causes.update(Cause(weakness.check, subject) for subject in subjects)
+    if weakness.check == "no-room" and not weakness.is_partial:
+        causes.add(Cause("no-room", "all tasks"))
     if experiment in (Baseline(), MemoryTest()):
         causes.add(Cause("without-fault", weakness.check))
     return frozenset(causes)

@@ -124,7 +124,8 @@ def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[floa
     if weakness.check == "unreachable":  # It fails already, whereas the others only could.
         reach = False, False
     # Among equal findings, stateless services come first because they are easier to fix.
-    return severity, is_minor, *reach, kind, profile.may_hold_state, -weakness.seconds
+    impact = -weakness.seconds, weakness.is_partial
+    return severity, is_minor, *reach, kind, profile.may_hold_state, *impact
 
 
 def _build_reproducing_scenario(

@@ -48,7 +48,6 @@ def check_crash_impact(
     context: Context, crash: Crash, profile: Profile, effect: Effect
 ) -> Weakness | None:
     """Return the weakness of a service that a node failure has revealed, if any."""
-    name = profile.name
     if profile.quorum and effect.down:
         return _check_quorum(context, crash, profile, effect)
     if set(profile.nodes) <= set(crash.nodes):
@@ -57,17 +56,26 @@ def check_crash_impact(
     if not context.observation.leader or (effect.pending and not is_capacity_known):
         return None
     if effect.pending:
-        message = f"{name} can't replace its tasks while {crash.description} is down"
-        if effect.is_down:
-            message += "; it is down until that node returns"
-        elif not effect.down:
-            message += "; its other tasks keep serving"
-        converged = {"converged": {"service": name, "after": FAULT}}
-        keys = "deploy", "resources"
-        return Weakness("no-room", message, effect.pending, keys, expectation=converged)
+        return _report_lack_of_room(crash, profile.name, effect)
     if effect.shortage and may_not_restart(profile):
         return report_not_restarted(context, profile, effect, "is lost in a node failure")
     return _report_failover_downtime(context, crash, profile, effect) if effect.down else None
+
+
+def _report_lack_of_room(crash: Crash, name: str, effect: Effect) -> Weakness:
+    message = f"{name} can't replace its tasks while {crash.description} is down"
+    if effect.is_down:
+        message += "; it is down until that node returns"
+    elif not effect.down:
+        message += "; its other tasks keep serving"
+    return Weakness(
+        "no-room",
+        message,
+        effect.pending,
+        ("deploy", "resources"),
+        expectation={"converged": {"service": name, "after": FAULT}},
+        is_partial=not effect.is_down,
+    )
 
 
 def _report_single_failure_domain(context: Context, crash: Crash, profile: Profile) -> Weakness:

@@ -44,7 +44,8 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
         return Weakness("never-starts", message, mistake.explanation, CONSTRAINTS_KEY)
     message = f"{name} can't run all its tasks on this cluster"
     if profile.nodes:
-        return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
+        keys = ("deploy", "resources")
+        return Weakness("no-room", message, effect.pending, keys, is_partial=not effect.is_down)
     return _report_unmet_constraints(context, profile, message)
 
 
@@ -61,6 +62,7 @@ def check_first_deploy(context: Context) -> Iterator[tuple[str, Weakness]]:
                 ("deploy", "resources"),
                 subjects=("the first deploy",),
                 obstacle="room-taken",
+                is_partial=not effect.is_down,
             )
             yield name, weakness
 

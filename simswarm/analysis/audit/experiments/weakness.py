@@ -49,6 +49,8 @@ class Weakness(NamedTuple):
     unreachable hosts. They must not depend on nodes or durations; see `checks/causes.py`.
     """
     obstacle: Obstacle | None = None
+    is_partial: bool = False
+    """True if the service lacks only some of its tasks. A total outage is reported first."""
 
     @property
     def severity(self) -> Severity:

@@ -101,3 +101,14 @@ def test_the_advice_on_room_names_every_obstacle(tmp_path, limit, ending):
     setup = with_baseline(set_up(tmp_path, {"api": api}, cluster=cluster))
     (finding,) = run_experiments(setup, [Crash(("w1",))])
     assert advise(setup, finding).endswith(ending)
+
+
+def test_a_total_outage_is_reported_before_a_mere_lack_of_room(tmp_path):
+    api = {"image": "app:1", "deploy": deploy(memory="3g", replicas=2)}
+    cluster = {"workers": 3, "node": {"memory": "4g"}, "nodes": {"w3": {"memory": "1g"}}}
+    setup = with_baseline(set_up(tmp_path, {"api": api}, cluster=CLUSTER | cluster))
+    (finding,) = run_experiments(setup, [Crash(("w1",)), Crash(("w1", "w2"))])
+    (milder,) = finding.alternatives
+    assert finding.message.endswith("it is down until that node returns")
+    assert milder.message.endswith("its other tasks keep serving")
+    assert finding.causes > milder.causes

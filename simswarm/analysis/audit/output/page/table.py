@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS, format_seconds
+from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NOUNS, format_seconds
 from simswarm.analysis.audit.report import (
     COLUMNS,
     Cell,
@@ -73,6 +73,8 @@ def _explains(entry: Entry, cell: Cell, column: str) -> bool:
         return cell.lacks_quorum and finding.check == "managers"
     if finding.check == "data-left-behind" and cell.has_lost_data:
         return True
+    if finding.check == "no-room" and cell.seconds < INDEFINITE:
+        return False  # The service lacks tasks for longer than it is down.
     if finding.check == "patching":  # Its worst experiment may be a failure after the maintenance.
         return column == "maintenance" and cell.seconds > 0
     return get_report_column(finding.experiment) == column
