@@ -37,6 +37,7 @@ from simswarm.analysis.audit.inputs.mount_mistakes import advise_on_one_letter_v
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
+from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
@@ -256,7 +257,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
         case "two-writers":
             return Proposal("order: stop-first", STOP_FIRST, ("a deploy interrupts the service",))
         case "never-restarted":
-            return _propose_restart_fix(profile.restart)
+            return _propose_restart_fix(setup, profile.restart)
         case "slow-start":
             period = choose_start_period(setup, profile)
             keys = {("healthcheck", "start_period"): format_duration(period)}
@@ -295,7 +296,13 @@ def _is_zone_failure(experiment: Experiment) -> bool:
     )
 
 
-def _propose_restart_fix(restart: RestartPolicy) -> Proposal:
+def _propose_restart_fix(setup: Setup, restart: RestartPolicy) -> Proposal:
+    versions = get_client_and_engine_versions(setup.audit_input.scenario.cluster)
+    if restart.max_attempts and not versions.is_at_least(23):
+        return Proposal(
+            "in the stack file, remove max_attempts and use condition: any; before version 23, "
+            "the Docker CLI ignores max_attempts: 0 in an override file"
+        )
     policy: dict[str, str | int] = {}
     if restart.condition != RestartCondition.ANY:
         policy["condition"] = "any"

@@ -271,3 +271,11 @@ def test_a_new_override_drops_only_what_the_data_no_longer_needs(tmp_path):
         replace_without_fixes(constrained("node.labels.disk == ssd"))
     with pytest.raises(FailedPrecondition, match="lack 'order: stop-first' of app"):
         replace_without_fixes(constrained("node.hostname == a", **start_first))
+
+
+@pytest.mark.parametrize(("engine", "has_override"), [("20.10", False), ("28", True)])
+def test_only_newer_clients_can_override_max_attempts(tmp_path, engine, has_override):
+    service = {"image": "nginx:1", **PORT, "deploy": {"restart_policy": {"max_attempts": 3}}}
+    audit_input = subject_of(tmp_path, {"app": service}, cluster={"engine": engine})
+    assert bool(propose(audit_input, ["never-restarted"]).override) == has_override
+    assert ("remove max_attempts" in describe_fix(audit_input, "never-restarted")) != has_override
