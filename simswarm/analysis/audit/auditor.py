@@ -28,7 +28,10 @@ from simswarm.analysis.audit.checks.host_names import (
     describe_unusual_ports,
 )
 from simswarm.analysis.audit.checks.limitations import explain_limitation
-from simswarm.analysis.audit.checks.listen_addresses import describe_loopback_servers
+from simswarm.analysis.audit.checks.listen_addresses import (
+    describe_loopback_servers,
+    describe_moved_ports,
+)
 from simswarm.analysis.audit.checks.readers import (
     describe_doubtful_readers,
     describe_separated_writers,
@@ -41,7 +44,10 @@ from simswarm.analysis.audit.checks.replication import (
     list_independence_assumptions,
     list_replication_assumptions,
 )
-from simswarm.analysis.audit.checks.secret_files import describe_missing_secrets
+from simswarm.analysis.audit.checks.required_files import (
+    describe_missing_secrets,
+    describe_read_only_databases,
+)
 from simswarm.analysis.audit.checks.settings import describe_unmounted_paths
 from simswarm.analysis.audit.checks.shutdown import list_job_time_assumptions
 from simswarm.analysis.audit.comparison import Comparison, build_audited_version, compare_versions
@@ -172,30 +178,37 @@ class _AuditState:
             return explain_limitation(self.selected, finding)
         return proposal.description if proposal.is_limitation else None
 
-    def build_report(self, runs: int, *, is_interrupted: bool) -> Report:
-        """Return the report of the results so far."""
-        audit_input, selected, results = self.audit_input, self.selected, self.results
-        excluded = find_excluded_services(audit_input)
-        entries = tuple(self.list_entries())
+    def _list_doubts(self, entries: Sequence[Entry]) -> tuple[str, ...]:
+        """Return a "not checked" line for each doubtful setting that no experiment can test."""
+        audit_input, setup = self.audit_input, self.results.setup
         losing_data = [
             entry.finding.service
             for entry in entries
             if entry.finding.check == "data-left-behind" and entry.is_new
         ]
-        doubts = (
-            *describe_doubtful_pins(results.setup, losing_data),
-            *describe_doubtful_readers(results.setup),
-            *describe_separated_writers(results.setup),
-            *describe_unpinned_jobs(results.setup, audit_input),
-            *describe_unmounted_paths(results.setup),
-            *describe_separate_copies(results.setup),
-            *describe_independent_servers(results.setup),
-            *describe_misspelled_hosts(audit_input),
+        lost_hosts = () if self.comparison is None else self.comparison.lost_hosts
+        return (
+            *describe_doubtful_pins(setup, losing_data),
+            *describe_doubtful_readers(setup),
+            *describe_separated_writers(setup),
+            *describe_unpinned_jobs(setup, audit_input),
+            *describe_unmounted_paths(setup),
+            *describe_separate_copies(setup),
+            *describe_independent_servers(setup),
+            *describe_misspelled_hosts(audit_input, lost_hosts),
             *describe_loopback_hosts(audit_input),
-            *describe_loopback_servers(results.setup),
+            *describe_loopback_servers(setup),
             *describe_unusual_ports(audit_input),
-            *describe_missing_secrets(results.setup),
+            *describe_moved_ports(setup),
+            *describe_missing_secrets(setup),
+            *describe_read_only_databases(setup),
         )
+
+    def build_report(self, runs: int, *, is_interrupted: bool) -> Report:
+        """Return the report of the results so far."""
+        audit_input, selected, results = self.audit_input, self.selected, self.results
+        excluded = find_excluded_services(audit_input)
+        entries = tuple(self.list_entries())
         effects = summarize_effects(results.setup, results.observations)
         reported = {
             entry.finding.service for entry in entries if entry.finding.check == "data-left-behind"
@@ -220,7 +233,7 @@ class _AuditState:
                 *list_routine_assumptions(selected),
                 *list_host_assumptions(audit_input, unreachable),
             ),
-            unchecked=(*results.describe_unchecked(), *doubts),
+            unchecked=(*results.describe_unchecked(), *self._list_doubts(entries)),
             unchecked_places={
                 line: audit_input.locate_key(name) for name, line in results.skipped.items()
             },

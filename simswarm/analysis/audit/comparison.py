@@ -24,7 +24,7 @@ from simswarm.analysis.audit.checks.deploy import (
     is_refusal_certain,
 )
 from simswarm.analysis.audit.checks.findings import Finding, Key, build_finding
-from simswarm.analysis.audit.checks.host_names import check_lost_hosts
+from simswarm.analysis.audit.checks.host_names import check_lost_hosts, find_lost_hosts
 from simswarm.analysis.audit.checks.route_labels import describe_port_changes
 from simswarm.analysis.audit.checks.upgrades import (
     describe_unsupported_changes,
@@ -46,6 +46,7 @@ from simswarm.analysis.audit.inputs.own_names import (
 )
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.docker.compose.model import NetworkConfig
 from simswarm.scenario.data_changes import find_abandoned_directories
 from simswarm.swarm.model.specs import Replicated
 
@@ -121,6 +122,8 @@ class Comparison:
     """The keys of the new findings that undoing the change to their service safely removes."""
     lasting: frozenset[Key] = frozenset()
     """The keys of the deploy's data findings that replace a new finding of the stack itself."""
+    lost_hosts: frozenset[tuple[str, str]] = frozenset()
+    """The (caller, host) pairs for which the host resolves only in the old version."""
 
     def select_rules(self, key: Key, rules: Sequence[AcceptanceRule]) -> list[AcceptanceRule]:
         """Return the rules that can accept a finding."""
@@ -166,7 +169,7 @@ def compare_versions(
     findings, known = _match_findings(old, new)
     unchanged = _find_unchanged_skipped_services(old, new)
     caveats = [*_describe_stopped_services(old, new), *_describe_closed_ports(old, new)]
-    caveats += _describe_gaps(old, new)
+    caveats += (*_describe_changed_networks(old, new), *_describe_gaps(old, new))
     if unchanged:
         caveats.append(f"not checked, but unchanged: {', '.join(unchanged)}")
     unchecked = [line for line in new.unchecked if line not in unchanged.values()]
@@ -216,6 +219,7 @@ def compare_versions(
             for key in deploy_findings.keys() - known
             if key in findings and findings[key].severity == "data"
         ),
+        find_lost_hosts(old.audit_input, new.audit_input, deploy[0]) if deploy else frozenset(),
     )
 
 
@@ -331,6 +335,23 @@ def _describe_closed_ports(old: AuditedVersion, new: AuditedVersion) -> Iterator
     before, after = (_list_published_ports(version.audit_input) for version in (old, new))
     if closed := [f"{port} ({name})" for port, name in before.items() if port not in after]:
         yield f"this deploy stops publishing: {', '.join(closed)}"
+
+
+def _describe_changed_networks(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+    """Name the networks with other options, which `docker stack deploy` silently ignores."""
+    before, after = (_list_own_networks(version.audit_input) for version in (old, new))
+    if changed := [name for name, network in after.items() if before.get(name, network) != network]:
+        yield f"Docker keeps the old options of an existing network: {', '.join(changed)}"
+
+
+def _list_own_networks(audit_input: AuditInput) -> dict[str, NetworkConfig]:
+    """Return the networks that the stacks create, by their `name` or else their key."""
+    return {
+        network.name or (f"{stack.name}_{key}" if stack.name else key): network
+        for stack in audit_input.scenario.stack
+        for key, network in stack.config.networks
+        if not network.external
+    }
 
 
 def _list_published_ports(audit_input: AuditInput) -> dict[str, str]:

@@ -98,3 +98,33 @@ def test_a_port_that_is_no_longer_published_is_named(tmp_path):
     old, new = ({"image": "app:1", "ports": ports} for ports in (["80:80", "81:81"], ["81:82"]))
     report = compare(tmp_path, {"app": old}, {"app": new})
     assert "this deploy stops publishing: 80/tcp (app)" in report.caveats
+
+
+@pytest.mark.slow
+def test_another_server_on_the_same_data_is_not_checked(tmp_path):
+    queue = {"image": "redis:7.4", "volumes": ["rows:/data"]}
+    report = compare(tmp_path, {"queue": queue}, {"queue": queue | {"image": "valkey/valkey:8"}})
+    (line,) = report.unchecked
+    assert "after the change from redis:7.4 to valkey/valkey:8" in line
+
+
+@pytest.mark.slow
+def test_a_host_that_only_the_old_version_resolves_is_reported_once(tmp_path):
+    def build(host):
+        api = {"image": "api:1", "environment": {"DATABASE_URL": f"postgres://{host}:5432/shop"}}
+        return {"api": api, "db": {"image": "postgres:16"}}
+
+    (line,) = compare(tmp_path, build("db"), build("postgres")).unchecked
+    assert "the old version named db" in line
+
+
+@pytest.mark.slow
+def test_a_network_with_new_options_is_named(tmp_path):
+    def read(name, options):
+        services = {"app": {"image": "app:1", "networks": ["back", "front"]}}
+        file = write_stack(tmp_path / name, services, networks={"back": options, "front": {}})
+        return read_audit_input([file], InputOptions(nodes=1))
+
+    encrypted = {"driver_opts": {"encrypted": ""}}
+    report = Auditor(InProcess()).audit(read("new.yml", encrypted), read("old.yml", {}))
+    assert "Docker keeps the old options of an existing network: back" in report.caveats

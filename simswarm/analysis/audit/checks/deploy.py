@@ -168,9 +168,10 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
         keys = ("deploy",)
         advice = f"{advise_on_further_node(change.after)}, or lower what the tasks need"
         advice += warn_of_more_room(change.after)
+    impact = f", and {name} stays down" if effect.is_down else ""
     weakness = Weakness(
         "update-stuck",
-        f"this deploy of {name} never completes",
+        f"this deploy of {name} never completes{impact}",
         f"a new task cannot be scheduled: {effect.pending}",
         keys,
         expectation={"converged": {"service": name, "after": FAULT}},

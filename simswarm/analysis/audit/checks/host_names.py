@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import chain
 from string import digits
 from typing import NamedTuple
@@ -114,12 +114,19 @@ def _is_misspelling(host: str, name: str) -> bool:
     return is_transposed or host[1:] in (name, name[1:]) or host == name[1:]
 
 
-def describe_misspelled_hosts(audit_input: AuditInput) -> Iterator[str]:
-    """Yield a "not checked" line for each unknown host that seems to be meant for a service."""
+def describe_misspelled_hosts(
+    audit_input: AuditInput, reported: Collection[tuple[str, str]] = ()
+) -> Iterator[str]:
+    """Yield a "not checked" line for each unknown host that seems to be meant for a service.
+
+    `reported` has the (caller, host) pairs that the comparison with an old version reports already.
+    """
     services = Services(audit_input.scenario)
     places: dict[tuple[str, str], list[str]] = {}
     for caller, mention in list_unknown_hosts(audit_input):
-        if not mention.is_redacted and (name := find_intended_name(mention, caller, services)):
+        if mention.is_redacted or (caller.name, mention.host) in reported:
+            continue
+        if name := find_intended_name(mention, caller, services):
             places.setdefault((mention.host, name), []).append(f"{mention.place} of {caller.name}")
     for (host, name), uses in places.items():
         yield (
@@ -230,6 +237,14 @@ def _find_broken_calls(
         )
         if call := next(calls, None):
             yield call
+
+
+def find_lost_hosts(
+    old: AuditInput, new: AuditInput, transition: Transition
+) -> frozenset[tuple[str, str]]:
+    """Return the (caller, host) pairs that `check_lost_hosts` reports."""
+    calls = _find_broken_calls(old, new, transition)
+    return frozenset((call.caller.name, call.mention.host) for call in calls)
 
 
 def check_lost_hosts(

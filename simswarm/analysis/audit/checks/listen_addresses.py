@@ -1,4 +1,4 @@
-"""Finds the servers whose command makes them listen only inside their own container."""
+"""Finds the servers whose command makes them listen where their clients don't connect."""
 
 from __future__ import annotations
 
@@ -9,12 +9,15 @@ from simswarm.analysis.audit.checks.settings import Setting, list_arguments
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.reachability import find_required_hosts
+from simswarm.scenario.services import KnownService
 
 _LISTEN_FLAG = re.compile(
     r"-b|-l|--host|(--)?(web\.)?(bind|listen)([-_](ip|addr|address|addresses))?"
 )
 """Matches flags such as Redis's `--bind`, and PostgreSQL's parameter `listen_addresses`."""
 _LOOPBACK = re.compile(r"(tcp:/*)?(localhost|127(\.\d+){3}|\[?::1\]?)(:\d+)?")
+_PORT_FLAGS = ("-p", "--port", "port")
+"""The flags, and PostgreSQL's parameter, with which the well-known servers set their port."""
 _ADDRESS = re.compile(r"\d+(\.\d+){3}|\*|::")
 
 
@@ -47,3 +50,38 @@ def _find_loopback_flag(profile: Profile) -> Setting | None:
     # A flag can take several words, as in `--bind 127.0.0.1 10.0.0.5`.
     addresses += [argument.value for argument in arguments if _ADDRESS.fullmatch(argument.value)]
     return flags[0] if flags and all(map(_LOOPBACK.fullmatch, addresses)) else None
+
+
+def describe_moved_ports(setup: Setup) -> Iterator[str]:
+    """Yield a "not checked" line for each client that doesn't name its server's custom port."""
+    for caller in setup.services:
+        for mention in find_required_hosts(caller, setup.services):
+            for server in setup.services.resolve_from_caller(mention.host, caller):
+                profile = setup.profiles.get(server.name)
+                port = None if profile is None or server is caller else _find_custom_port(profile)
+                if port is not None and not _may_use_port(caller, mention.address, port):
+                    yield (
+                        f"whether {caller.name} reaches {server.name} ({mention.evidence}): "
+                        f"{server.name} listens on port {port}, which no setting of "
+                        f"{caller.name} names"
+                    )
+
+
+def _find_custom_port(profile: Profile) -> str | None:
+    """Return the port that a well-known server's command sets, unless that is its default port."""
+    data = profile.storage.data
+    if data.image.port is None or not data.runs_server:
+        return None
+    for name, value in list_arguments(profile):
+        # Port 0 turns the plain listener off, as Redis does for TLS.
+        if name in _PORT_FLAGS and value.isdecimal() and int(value) not in (0, data.image.port):
+            return value
+    return None
+
+
+def _may_use_port(caller: KnownService, address: str, port: str) -> bool:
+    """Return True if a client's settings name a port, or if it has files that may name it."""
+    container = caller.spec.task.container
+    settings = " ".join((address, *container.env, *container.command, *container.args))
+    has_own_port = re.search(r":\d+$", address) is not None
+    return port in settings or (bool(container.configs) and not has_own_port)

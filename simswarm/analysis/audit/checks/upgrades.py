@@ -48,12 +48,16 @@ def find_version_change(change: Change) -> VersionChange | None:
 def _find_change_on_kept_data(change: Change) -> VersionChange | None:
     """Return a downgrade of any image with data, or another major version of a well-known server.
 
-    Only the downgrade of a well-known server is unsupported.
+    Only the downgrade of a well-known server, or its replacement by another one, is unsupported.
     """
     storage = change.after.storage
     if not change.kept_directories or storage.has_stateless_image or storage.data.image.proxy:
         return None
     old, new = (profile.spec.task.container.image for profile in (change.before, change.after))
+    programs = [profile.storage.data.image.server for profile in (change.before, change.after)]
+    if all(programs) and programs[0][0] != programs[1][0] and storage.data.runs_server:
+        # For example, Valkey 8 can't read the files of Redis 7.4.
+        return VersionChange(old, new, is_refused=False, is_unsupported=True)
     # The registry and the namespace may change, as with a mirror.
     if repository(old).rpartition("/")[2] != repository(new).rpartition("/")[2]:
         return None

@@ -5,7 +5,10 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.audit.assumptions import list_routine_assumptions
-from simswarm.analysis.audit.checks.secret_files import describe_missing_secrets
+from simswarm.analysis.audit.checks.required_files import (
+    describe_missing_secrets,
+    describe_read_only_databases,
+)
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
@@ -56,3 +59,18 @@ def test_a_declared_image_without_its_tag_gets_a_warning(tmp_path):
     (tmp_path / "stack.yml").write_text(format_scenario_data({"version": "3.9", **stack}))
     (warning,) = read_audit_input([tmp_path / "stack.yml"], InputOptions()).warnings
     assert "doesn't apply to app:1" in warning
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_doubtful"),
+    [
+        ({}, True),
+        ({"tmpfs": ["/run"]}, True),  # docker stack deploy ignores this key
+        ({"volumes": [{"type": "tmpfs", "target": "/var/run/postgresql"}]}, False),
+        ({"read_only": False}, False),
+        ({"image": "redis:7"}, False),
+    ],
+)
+def test_a_read_only_database_needs_a_mount_for_its_socket(tmp_path, keys, is_doubtful):
+    audit_input = read(tmp_path, {"image": "postgres:16", "read_only": True} | keys)
+    assert any(describe_read_only_databases(build_setup(audit_input))) == is_doubtful

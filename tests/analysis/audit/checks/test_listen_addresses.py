@@ -1,8 +1,11 @@
-"""A server that listens only on localhost doesn't pass the audit if it has clients."""
+"""A server doesn't pass the audit if it listens where its clients don't connect."""
 
 import pytest
 
-from simswarm.analysis.audit.checks.listen_addresses import describe_loopback_servers
+from simswarm.analysis.audit.checks.listen_addresses import (
+    describe_loopback_servers,
+    describe_moved_ports,
+)
 from tests.analysis.audit.audited import audited
 from tests.analysis.audit.probed import set_up
 
@@ -42,3 +45,21 @@ def test_the_report_lists_a_published_server_on_localhost(tmp_path):
     report = audited(tmp_path, {"web": web}, cluster={"managers": 1, "workers": 0})
     (line,) = report.unchecked
     assert line.startswith("whether clients reach web: with --host 127.0.0.1")
+
+
+@pytest.mark.parametrize(
+    ("command", "variables", "is_doubtful"),
+    [
+        ("postgres -p 5433", {"DATABASE_URL": "postgres://db:5432/shop"}, True),
+        ("postgres -c port=5433", {"DB_HOST": "db"}, True),
+        ("postgres -p 5433", {"DATABASE_URL": "postgres://db:5433/shop"}, False),
+        ("postgres -p 5433", {"DB_HOST": "db", "DB_PORT": "5433"}, False),
+        ("postgres -p 5432", {"DB_HOST": "db"}, False),
+    ],
+)
+def test_a_client_must_name_the_custom_port_of_a_server(tmp_path, command, variables, is_doubtful):
+    services = {
+        "api": {"image": "api:1", "environment": variables},
+        "db": {"image": "postgres:16", "command": command},
+    }
+    assert any(describe_moved_ports(set_up(tmp_path, services))) == is_doubtful
