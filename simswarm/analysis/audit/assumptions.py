@@ -94,10 +94,22 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
             "a proxy's configuration; name the backends with "
             f"x-simswarm: {{applications: {{{proxies[0]}: {{calls: [SERVICE]}}}}}}"
         )
+    yield from _list_stateless_assumptions(setup)
     yield from _list_lifetime_assumptions(setup)
     if excluded:
         listed = ", ".join(f"{name} ({why})" for name, why in excluded.items())
         yield f"excluded as not long-running: {listed}"
+
+
+def _list_stateless_assumptions(setup: Setup) -> Iterator[str]:
+    """Yield an assumption for each service with `state: none` that has writable mounts.
+
+    The declaration may be older than the mounts, and in another file.
+    """
+    for name, application in setup.audit_input.scenario.applications.items():
+        profile = setup.profiles.get(name)
+        if application.state == "none" and profile is not None and profile.storage.is_writable:
+            yield f"the writable mounts of {name} hold no data, since it declares state: none"
 
 
 def _list_proxies_without_backends(setup: Setup) -> list[str]:

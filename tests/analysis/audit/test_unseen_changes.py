@@ -128,3 +128,11 @@ def test_a_network_with_new_options_is_named(tmp_path):
     encrypted = {"driver_opts": {"encrypted": ""}}
     report = Auditor(InProcess()).audit(read("new.yml", encrypted), read("old.yml", {}))
     assert "Docker keeps the old options of an existing network: back" in report.caveats
+
+
+@pytest.mark.parametrize("volumes", [[], ["data:/app/uploads"]])
+def test_the_writable_mounts_of_a_stateless_service_are_an_assumption(tmp_path, volumes):
+    services = {"web": {"image": "web:1", "volumes": volumes}}
+    audit_input = subject_of(tmp_path, services, applications={"web": {"state": "none"}})
+    assumptions = list_input_assumptions(Setup(audit_input, build_profiles(audit_input)), {})
+    assert any("mounts of web hold no data" in text for text in assumptions) == bool(volumes)
