@@ -62,8 +62,8 @@ def describe_moved_ports(setup: Setup) -> Iterator[str]:
                 if port is not None and not _may_use_port(caller, mention.address, port):
                     yield (
                         f"whether {caller.name} reaches {server.name} ({mention.evidence}): "
-                        f"{server.name} listens on port {port}, which no setting of "
-                        f"{caller.name} names"
+                        f"{server.name} listens on port {port}, but {caller.name} seems to use "
+                        "another port"
                     )
 
 
@@ -80,8 +80,9 @@ def _find_custom_port(profile: Profile) -> str | None:
 
 
 def _may_use_port(caller: KnownService, address: str, port: str) -> bool:
-    """Return True if a client's settings name a port, or if it has files that may name it."""
+    """Return True if an address has a port, or has none and the client may set it elsewhere."""
+    if (written := address.rpartition(":")[2]).isdecimal():
+        return written == port
     container = caller.spec.task.container
-    settings = " ".join((address, *container.env, *container.command, *container.args))
-    has_own_port = re.search(r":\d+$", address) is not None
-    return port in settings or (bool(container.configs) and not has_own_port)
+    settings = " ".join((*container.env, *container.command, *container.args))
+    return port in settings or bool(container.configs)

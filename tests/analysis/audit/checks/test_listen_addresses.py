@@ -51,6 +51,7 @@ def test_the_report_lists_a_published_server_on_localhost(tmp_path):
     ("command", "variables", "is_doubtful"),
     [
         ("postgres -p 5433", {"DATABASE_URL": "postgres://db:5432/shop"}, True),
+        ("postgres -p 5433", {"DATABASE_URL": "postgres://db:5432/shop", "ID": "5433"}, True),
         ("postgres -c port=5433", {"DB_HOST": "db"}, True),
         ("postgres -p 5433", {"DATABASE_URL": "postgres://db:5433/shop"}, False),
         ("postgres -p 5433", {"DB_HOST": "db", "DB_PORT": "5433"}, False),

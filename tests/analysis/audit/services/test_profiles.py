@@ -185,4 +185,4 @@ def test_a_proxy_in_the_audited_stack_is_not_said_to_be_missing(tmp_path):
     audit_input = subject_of(tmp_path, {"app": app, "proxy": {"image": "traefik:v3.3"}})
     assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
     (text,) = [text for _, text in assumed if text.startswith("the proxy of app")]
-    assert text.endswith("no audited proxy with a published port is known to route there")
+    assert text.endswith("the simulated requests don't pass through the audited proxy")
