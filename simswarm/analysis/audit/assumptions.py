@@ -256,8 +256,8 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
         )
     if proxied := [profile.name for profile in profiles if profile.has_unknown_proxy]:
         advice = "audit its stack file too"
-        if any(map(detect_proxy_program, setup.services)):
-            advice = "the simulated requests don't pass through the audited proxy"
+        if "traefik" in map(detect_proxy_program, setup.services):
+            advice = "the simulated requests don't pass through the audited Traefik"
         yield RoutineAssumption(
             "the proxy uses virtual IPs",
             f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "

@@ -180,9 +180,13 @@ def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     assert any(text.startswith("the proxy of app uses the virtual IP") for _, text in assumed)
 
 
-def test_a_proxy_in_the_audited_stack_is_not_said_to_be_missing(tmp_path):
+@pytest.mark.parametrize(
+    ("image", "ending"),
+    [("traefik:v3.3", "pass through the audited Traefik"), ("nginx:1", "its stack file too")],
+)
+def test_only_a_missing_traefik_is_asked_for(tmp_path, image, ending):
     app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
-    audit_input = subject_of(tmp_path, {"app": app, "proxy": {"image": "traefik:v3.3"}})
+    audit_input = subject_of(tmp_path, {"app": app, "proxy": {"image": image}})
     assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
     (text,) = [text for _, text in assumed if text.startswith("the proxy of app")]
-    assert text.endswith("the simulated requests don't pass through the audited proxy")
+    assert text.endswith(ending)
