@@ -9,9 +9,13 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.scenario.data_locations import is_inside
 
 _SECRETS = "/run/secrets"
-_SERVERS_WITH_SOCKET = {"postgres", "mysqld", "mariadbd", "mongod"}
-"""The servers that exit if they can't create their Unix socket, by default in /run or /tmp."""
-_SOCKET_DIRECTORIES = ("/run", "/var/run", "/tmp")
+_SOCKET_DIRECTORIES = {
+    "postgres": "/run/postgresql",
+    "mysqld": "/run/mysqld",
+    "mariadbd": "/run/mysqld",
+    "mongod": "/tmp",
+}
+"""The default directory of the Unix socket of each server that exits if it can't create one."""
 
 
 def describe_missing_secrets(setup: Setup) -> Iterator[str]:
@@ -39,14 +43,17 @@ def describe_read_only_databases(setup: Setup) -> Iterator[str]:
     """Yield a "not checked" line for each read-only database without a mount for its socket."""
     for name, profile in setup.profiles.items():
         container, data = profile.spec.task.container, profile.storage.data
-        needs_socket = data.runs_server and bool(_SERVERS_WITH_SOCKET & set(data.image.server))
-        has_mount = any(
-            is_inside(mount.target, directory)
-            for mount in container.mounts
-            for directory in _SOCKET_DIRECTORIES
-        )
-        if container.options.read_only and needs_socket and not has_mount:
+        if not (container.options.read_only and data.runs_server and data.image.server):
+            continue
+        directory = _SOCKET_DIRECTORIES.get(data.image.server[0])
+        has_own_setting = any("socket" in word for word in (*container.command, *container.args))
+        # Bitnami's images, which start with run.sh, put the socket elsewhere.
+        if directory is None or has_own_setting or "run.sh" in data.image.server:
+            continue
+        # In these images, /var/run is a symbolic link to /run.
+        targets = (mount.target.replace("/var/run", "/run", 1) for mount in container.mounts)
+        if not any(is_inside(directory, target) for target in targets):
             yield (
-                f"whether {name} starts: with read_only, it can't create its socket; add mounts "
-                "of type tmpfs for the socket's directory and /tmp to its volumes"
+                f"whether {name} starts: with read_only, it can't create its socket in "
+                f"{directory}; add a mount of type tmpfs there to its volumes"
             )

@@ -67,6 +67,11 @@ def test_a_declared_image_without_its_tag_gets_a_warning(tmp_path):
         ({}, True),
         ({"tmpfs": ["/run"]}, True),  # docker stack deploy ignores this key
         ({"volumes": [{"type": "tmpfs", "target": "/var/run/postgresql"}]}, False),
+        ({"volumes": [{"type": "tmpfs", "target": "/run"}]}, False),
+        ({"volumes": [{"type": "tmpfs", "target": "/tmp"}]}, True),
+        ({"volumes": [{"type": "tmpfs", "target": "/tmp"}], "image": "mongo:7"}, False),
+        ({"command": "postgres -c unix_socket_directories="}, False),
+        ({"image": "bitnami/postgresql:16"}, False),
         ({"read_only": False}, False),
         ({"image": "redis:7"}, False),
     ],
