@@ -3,8 +3,8 @@
     python -m tests.determinism              the matrix (part of the longer suite)
     python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
 
-Every shipped scenario is run once, for a baseline and a bundle. The baseline must equal the results
-pinned in `digests.json` (see `digests.py`). Then the scenario is run with the full trace,
+Every shipped scenario is run once, for a baseline and a bundle. The baseline must equal the pinned
+results and stories (see `digests.py`). Then the scenario is run with the full trace,
 stopped at random moments and continued as a fork with nothing injected; and its bundle is replayed
 with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in reverse order, and
 another supported Python if this machine has one (in a virtual environment, kept in .venvs/).
@@ -39,7 +39,17 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
-from tests.digests import HINT, ROOT, Result, describe_changes, read_baseline, shipped
+from tests.digests import (
+    HINT,
+    ROOT,
+    STORY_HINT,
+    Result,
+    describe_changes,
+    describe_story_changes,
+    format_story,
+    read_baseline,
+    shipped,
+)
 
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
@@ -56,9 +66,11 @@ def bundle_of(file: str, folder: Path) -> Path:
 
 
 def saved(file: str, options: argparse.Namespace) -> str:
-    """Run a scenario and save its bundle; return the digest."""
+    """Run a scenario and save its bundle and its story; return the digest."""
     run = play(load_scenario(ROOT / file, {"x-trace": options.level}, runnable=True))
-    run.save(bundle_of(file, options.bundles))
+    bundle = bundle_of(file, options.bundles)
+    run.save(bundle)
+    bundle.with_suffix(".txt").write_text(format_story(run.story_lines()), encoding="utf-8")
     return run.digest
 
 
@@ -166,17 +178,21 @@ class Matrix:
         return self.processes.submit(elsewhere, python, hash_seed, *arguments)
 
     def compare_with_pinned(self) -> None:
-        """Count the baseline's results that equal those in `digests.json`."""
-        results = {
-            file: msgspec.convert(Bundle(bundle_of(file, Path(self.bundles))).result, Result)
-            for file in self.baseline
-        }
-        changes = describe_changes(read_baseline(), results)
-        self.failed += len(changes)
-        self.passed += len(results) - len(changes)
-        if changes:
-            print(*changes, HINT, sep="\n")
-        print(f"pinned results: {len(results)} compared", flush=True)
+        """Count the baseline's results and stories that equal the pinned ones."""
+        results, stories = {}, {}
+        for file in self.baseline:
+            bundle = bundle_of(file, Path(self.bundles))
+            results[file] = msgspec.convert(Bundle(bundle).result, Result)
+            stories[file] = bundle.with_suffix(".txt").read_text(encoding="utf-8")
+        for changes, hint in (
+            (describe_changes(read_baseline(), results), HINT),
+            (describe_story_changes(stories), STORY_HINT),
+        ):
+            self.failed += len(changes)
+            self.passed += len(results) - len(changes)
+            if changes:
+                print(*changes, hint, sep="\n")
+        print(f"pinned results and stories: {len(results)} compared", flush=True)
 
     def compare(self, what: str, found: Future[Digests], *, equal: bool = True) -> None:
         """Count the digests that are the baseline's; if not `equal`, those that are not."""
