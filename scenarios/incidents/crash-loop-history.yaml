@@ -12,7 +12,7 @@ stack:
 images: {"broken:1": {pull: 0s, start: 200ms, exit: {after: 300ms, code: 1}}}
 until: 3m
 expect:
-  - {name: it never settles, eventually: "services.broken.running == 3", after: 170s}
+  - {name: it is still being restarted, eventually: "services.broken.running > 0", after: 170s}
   - {name: the history is cut, always: "services.broken.failed <= 21", during: 1s..end}
   - {name: a limit ends the loop, always: "services.bounded.failed <= 4", during: 1s..end}
   - {name: for good, at_end: "services.bounded.tasks == 0"}

@@ -7,12 +7,8 @@ from collections.abc import Sequence
 
 from simswarm.scenario.assumptions import (
     ARP_CACHE,
-    COMMANDS,
-    DEFAULT_NETWORK_KEY,
     HEALTH_CHECK,
     MEMORY_LEAK,
-    OPEN_PORT,
-    SHELLS_EXIT,
     Assumption,
     merge_assumption_lines,
 )
@@ -88,16 +84,8 @@ def _list_assumption_topics(assumptions: Sequence[Assumption]) -> list[str]:
             optimistic.append("a shared ARP cache (optimistic)")
         elif key == MEMORY_LEAK:
             optimistic.append("the run ends before a memory leak causes a kill (optimistic)")
-        elif key == DEFAULT_NETWORK_KEY:
-            optimistic.append("no default network (tasks stop 2 s sooner)")
         elif key == HEALTH_CHECK:
             optimistic.append("accurate health checks")
-        elif key == OPEN_PORT:
-            optimistic.append("a command without a port responds (optimistic)")
-        elif key == COMMANDS:
-            optimistic.append(f"a command that exits keeps running ({key}=off)")
-        elif key == SHELLS_EXIT:
-            optimistic.append(f"a shell without input keeps running ({key}=off)")
         elif key in _CLUSTER_SIZE:
             phrase = _CLUSTER_SIZE[key].format(value)
             sizes.append(re.sub(r"^(1 \w+)s\b", r"\1", phrase))  # "1 worker", not "1 workers"

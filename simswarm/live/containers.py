@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.runner.sim_settings import build_simulated_image
+from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import (
     find_flow_targets,
@@ -198,14 +198,13 @@ class StubPlanner:
 
         `real` contains the images that the stub doesn't replace.
         """
-        runs_commands = self._scenario.cluster.commands
         unnamed = [spec for known in self._services if not known.name for spec in known.versions]
         others = self._build_stub_application(KnownService(commands.ANY_SERVICE, 0, unnamed), real)
-        yield commands.Service(commands.ANY_SERVICE, others, False, runs_commands)
+        yield commands.Service(commands.ANY_SERVICE, others)
         for service in self._services:
             if service.name:
                 application = self._build_stub_application(service, real)
-                yield commands.Service(service.name, application, service.is_job, runs_commands)
+                yield commands.Service(service.name, application, service.is_job)
 
     def _get_configured_application(self, service: KnownService) -> model.Application:
         return self._inferred.applications.get(service.name, model.Application())
@@ -229,7 +228,7 @@ class StubPlanner:
             takes=[takes.at(step) / SECOND for step in steps],
             needs_timeout=(written.needs_timeout or model.NEEDS_TIMEOUT) / SECOND,
             patience=max((flow.timeout for flow in flows), default=model.NEEDS_TIMEOUT) / SECOND,
-            ports=sorted({CALL_PORT, *self._list_expected_ports(service)}),
+            ports=self._list_stub_ports(service),
             names=sorted({name for names in service.names.values() for name in names}),
             calls=calls,
             upstreams=[by_names.get((name,), Call((name,))) for name in upstreams],
@@ -259,6 +258,16 @@ class StubPlanner:
                 ]
                 port = ports[0] if images and ports else CALL_PORT
                 yield name, Callee(callee.name, port, bool(images))
+
+    def _list_stub_ports(self, service: KnownService) -> list[int]:
+        """Return the ports on which a service's stubs listen in any of its versions."""
+        forecasts = [forecast_service(spec, self._scenario) for spec in service.versions]
+        expected = {
+            port
+            for port in self._list_expected_ports(service)
+            if any(forecast.listens_on(port) for forecast in forecasts)
+        }
+        return sorted({CALL_PORT, *expected})
 
     def _list_expected_ports(self, service: KnownService) -> list[int]:
         """Return the ports on which clients may connect to a service, the most likely first."""

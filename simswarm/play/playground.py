@@ -85,7 +85,6 @@ def load_start_scenario(
     defaults: dict[str, Any] = {"cluster.gossip": True, "cluster.requests": True}
     if file is None:
         defaults |= {"cluster.formed": False, "cluster.names": list(nodes), "until": "0s"}
-        defaults["cluster.shells_exit"] = True
     scenario = load_served_scenario(file, defaults | dict(settings or {}))
     count = len(scenario.cluster.machines)
     if count > MAX_NODES:

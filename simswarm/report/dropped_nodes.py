@@ -6,6 +6,7 @@ port refuses connections.
 
 from __future__ import annotations
 
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.model import Scenario
@@ -32,7 +33,9 @@ def describe_dropped_nodes(scenario: Scenario | None, flow_name: str, service: s
     if front is None:
         return text
     obstacles = {
-        explain_unreachable_service(flow, spec, client=None, may_change=False)
+        explain_unreachable_service(
+            flow, spec, forecast_service(spec, scenario), client=None, may_change=False
+        )
         for spec in front.versions
     }
     # Only an obstacle of every version is certain to exist at the time of the request.

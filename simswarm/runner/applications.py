@@ -17,10 +17,12 @@ from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.polling import Polling
+from simswarm.scenario.traefik.backends import find_only_port
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.worlds.sim.traffic.applications import Application, Call
+from simswarm.worlds.sim.traffic.routing import PublishedPort
 
 
 class ServiceDirectory:
@@ -75,6 +77,23 @@ class ServiceDirectory:
         """Return the network attachments of the task with the given id."""
         found = self._get_task(service, task)
         return () if found is None else found.networks
+
+    def find_target_port(self, service: str, task: str, published: PublishedPort) -> int | None:
+        """Return the port of a task's container to which a published port leads, if any."""
+        found = self._get_task(service, task)
+        for port in () if found is None or found.endpoint is None else found.endpoint.ports:
+            is_match = (port.mode, port.published or port.target) == (
+                published.mode,
+                published.number,
+            )
+            if is_match and port.protocol == "tcp":
+                return port.target
+        return None
+
+    def find_labelled_port(self, service: str) -> int | None:
+        """Return the port that a service's labels tell a proxy to use, if there is exactly one."""
+        facts = self._view.committed.services_by_name.get(service)
+        return None if facts is None else find_only_port(facts.service.spec)
 
     def writes_to_local_disk(self, service: str, task: str) -> bool:
         """Return True if a service has `state: volume`, unless all of its task's data is remote."""

@@ -125,8 +125,6 @@ def build_world(
     """Create the simulated environment, with all machines off and a fault-free network."""
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
-    world.images.runs_commands = scenario.cluster.commands
-    world.images.shells_exit = scenario.cluster.shells_exit
     world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(

@@ -15,9 +15,9 @@ from collections.abc import Callable
 from typing import Any
 
 from simswarm.runner.bootstrap import POLL_INTERVAL, TIMEOUT, FormationFailed
-from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.waiting import is_ready
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.copied_constraints import (
     format_subnet_label,
     rewrite_copied_constraint,
@@ -76,6 +76,7 @@ class CopiedSwarm:
             if (known := self._copy.services.get(spec.name)) is not None:
                 container = spec.task.container
                 behaviour = build_simulated_image(known.apply_observed_behaviour(ImageBehaviour()))
+                behaviour = replace(behaviour, is_described=True, is_observed=True)
                 program = container.command + container.args
                 self._world.images.services[spec.name] = ObservedService(
                     container.image, program, behaviour

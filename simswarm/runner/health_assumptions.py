@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.runner.premises import UnmetPremise
-from simswarm.runner.results.assumptions import depends_on_tasks, list_image_settings
+from simswarm.runner.results.assumptions import depends_on_tasks
 from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.assumptions import HEALTH_CHECK, Assumption
-from simswarm.scenario.constant_checks import extract_check_script
 from simswarm.scenario.model import Scenario
 from simswarm.worlds.sim.machine.shell import Shell, health_check_passes
 
@@ -32,7 +31,7 @@ def find_contradicted_checks(scenario: Scenario, view: ClusterView) -> Iterator[
     checks = {
         check.service: check
         for check in view.health_checks.list_contradicted(view.now)
-        if not _is_interpreted(check, scenario) and not _is_placeholder(check, scenario)
+        if not _is_interpreted(check, scenario)
     }
     for service, check in checks.items():
         # The command isn't quoted, because it may contain a password.
@@ -44,26 +43,10 @@ def find_contradicted_checks(scenario: Scenario, view: ClusterView) -> Iterator[
             ", where health follows the image; use a command that tests the server, such as "
             "`curl -f http://localhost/`"
         )
-        if _can_be_interpreted(check):
-            message += ", or set `cluster.commands: on` to simulate this one"
         yield UnmetPremise(f"service '{service}'", "assumption", message)
-
-
-def _can_be_interpreted(check: UsedCheck) -> bool:
-    return health_check_passes(Shell(), check.test) is not None
 
 
 def _is_interpreted(check: UsedCheck, scenario: Scenario) -> bool:
     # A copied service behaves as it was observed, whatever its commands are.
     is_copied = scenario.copy_of is not None and check.service in scenario.copy_of.services
-    return scenario.cluster.commands and not is_copied and _can_be_interpreted(check)
-
-
-def _is_placeholder(check: UsedCheck, scenario: Scenario) -> bool:
-    """Return True for the command `true` if the scenario states the health explicitly."""
-    if extract_check_script(check.test) != "true":
-        return False
-    application = scenario.applications.get(check.service)
-    if application is not None and "unhealthy" in application.needs.values():
-        return True
-    return any(entry.healthy is not None for entry in list_image_settings(check.image, scenario))
+    return not is_copied and health_check_passes(Shell(), check.test) is not None

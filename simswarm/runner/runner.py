@@ -40,7 +40,6 @@ from simswarm.runner.bootstrap import (
     build_world,
 )
 from simswarm.runner.client import ClientRequest
-from simswarm.runner.command_assumptions import find_command_assumptions, find_impossible_responses
 from simswarm.runner.doubtful_assumptions import (
     describe_hidden_inference,
     find_doubtful_assumptions,
@@ -64,7 +63,6 @@ from simswarm.runner.results.assumptions import (
     compute_usage,
     select_relevant_assumptions,
 )
-from simswarm.runner.results.default_network import find_default_network_assumptions
 from simswarm.runner.results.leaks import find_leak_assumptions, format_leak_notes
 from simswarm.runner.results.result import (
     MODEL_VERSION,
@@ -82,7 +80,7 @@ from simswarm.runner.results.result import (
     serialize_view,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.sim_settings import build_network_profile, build_simulated_image
+from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.simulation import Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.lost_quorum import format_lost_quorum_notes
@@ -99,6 +97,7 @@ from simswarm.runner.waiting import (
     wait_for_gossip,
 )
 from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.lint import format_unused_image_warnings
@@ -382,7 +381,7 @@ class ScenarioRunner:
         ]
         for stack in reversed(stacks):
             is_copy = stack.config.is_copy(None)  # its images are pinned already, or must not be
-            registry = None if is_copy else build_digest_lookup(self.world, self.scenario)
+            registry = None if is_copy else build_digest_lookup(self.world)
             name = stack.name if len(stacks) > 1 else ""
             request = ClientRequest(
                 f"stack deploy {name}".rstrip(),
@@ -652,11 +651,7 @@ class ScenarioRunner:
         """Return the assumptions that the run has used so far."""
         return [
             *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
-            *find_default_network_assumptions(self.scenario, self.simulation.view),
             *find_health_assumptions(self.scenario, self.simulation.view),
-            *find_command_assumptions(
-                self.scenario, self.simulation.view, self.simulation.traffic.flows, self.world.now
-            ),
             *find_leak_assumptions(self.world),
         ]
 
@@ -670,10 +665,6 @@ class ScenarioRunner:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
         left, unmet = find_left_behind_data(world.trace), self.find_unmet_premises()
-        # An audit reads `find_unmet_premises`, and its own traffic may go to any command.
-        unmet += find_impossible_responses(
-            self.scenario, view, self.simulation.traffic.flows, world.now
-        )
         verdict = compute_overall_verdict(self.expectations, invariants, unmet)
         warnings = self._collect_warnings() + list(dict.fromkeys(data.message for data in left))
         if verdict == "fail":

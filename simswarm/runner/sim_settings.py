@@ -1,4 +1,4 @@
-"""Translate a scenario's images, networks and link faults into the simulator's values.
+"""Translate a scenario's networks and link faults into the simulator's values.
 
 Jitter is ± around the latency, as in `tc netem`.
 """
@@ -9,50 +9,13 @@ from typing import Any
 
 from simswarm.scenario.grammar.durations import Distribution, Fixed, Quantiles, Uniform
 from simswarm.scenario.model import Cluster, Link
-from simswarm.scenario.model import ImageBehaviour as FileImage
 from simswarm.scenario.model.actions import LinkFault as FileLinkFault
-from simswarm.scenario.model.images import MemoryLeak
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.sim.machine.images import (
-    LISTEN,
-    CannotCreate,
-    CannotStart,
-    Exit,
-    ImageBehaviour,
-    MemoryUsage,
-    Missing,
-    NeverHealthy,
-)
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import PROFILES, LinkProfile, Profile
 
 BITS_PER_BYTE = 8
-
-
-def build_simulated_image(image: FileImage) -> ImageBehaviour:
-    """Return the simulator's description of an image."""
-    pull = Missing() if isinstance(image.pull, str) else image.pull
-    create = CannotCreate() if isinstance(image.create, str) else image.create
-    start = CannotStart() if isinstance(image.start, str) else image.start
-    healthy = NeverHealthy() if isinstance(image.healthy, str) else image.healthy
-    stop = ImageBehaviour().stop if image.stop == Fixed(0) else image.stop
-    exit = None
-    if image.exit is not None and not isinstance(image.exit.after, str):
-        exit = Exit(image.exit.after, image.exit.code)
-    program = (image.entrypoint or (), image.command or ())
-    listen = None if isinstance(image.listen, str) else image.listen or LISTEN
-    sigterm = image.sigterm or ImageBehaviour().sigterm
-    memory = _convert_memory_usage(image.memory)
-    return ImageBehaviour(
-        pull, create, start, healthy, stop, exit, listen, sigterm, *program, image.job, memory
-    )
-
-
-def _convert_memory_usage(usage: int | MemoryLeak | None) -> MemoryUsage | None:
-    if isinstance(usage, MemoryLeak):
-        return MemoryUsage(usage.initial, usage.final, usage.over)
-    return None if usage is None else MemoryUsage(usage, usage)
 
 
 def build_network_profile(cluster: Cluster) -> Profile:

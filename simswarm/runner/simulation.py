@@ -245,7 +245,6 @@ class Simulation:
         truth.on_record(record)
         self.view.split_brain.on_record(record, truth, self._is_followed)
         self.view.health_checks.on_record(record)
-        self.view.commands.on_record(record)
         self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
             self.view.data.on_container_start(record)

@@ -16,7 +16,7 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.client import SimulatedClient
-from simswarm.worlds.sim.traffic.requests import REFUSED, RESPONSE_SIZE, TIMED_OUT, Outcome, Request
+from simswarm.worlds.sim.traffic.requests import RESPONSE_SIZE, TIMED_OUT, Outcome, Request
 from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.traffic.tcp import generate_backoff_timeouts
 
@@ -87,23 +87,7 @@ class SingleRequests:
         service = next((name for name, port in over_tcp if port.mode == "ingress"), "")
         return Request(service, "ingress", action.port, (), entry)
 
-    def _is_answerer_without_server(self, outcome: Outcome) -> bool:
-        """Return True if the task that has responded runs a command such as `sleep`.
-
-        For `traffic`, such a task stands for any application (see `command_assumptions.py`). A
-        single request asks what the command itself would do.
-        """
-        node = outcome.route.node
-        return any(
-            container.running and container.runs_no_server
-            for container in self._world.hosts[node].engine.containers.values()
-            if outcome.task == f"{container.config.service}.{container.config.slot or node}"
-        )
-
     def _finish(self, request: _OpenRequest, outcome: Outcome) -> None:
-        if not outcome.error and self._is_answerer_without_server(outcome):
-            cause = f"{outcome.task} runs no server"
-            outcome = outcome._replace(task="", error=REFUSED, cause=cause)
         outcome = outcome._replace(latency=self._world.now - request.sent)
         self._world.observe(
             request.action.node,

@@ -394,13 +394,14 @@ class TrafficRunner:
             )
 
     def _record_port_problem(self, sent: PendingRequest) -> None:
-        """Record that a failed request needed a port that its service or proxy doesn't publish."""
+        """Record that a failed request needed a port that its service or proxy doesn't serve."""
         flow = sent.state.flow
         front = self._view.committed.services_by_name.get(flow.through or sent.service)
         if front is None or flow.via not in BY_PORT:
             return
+        spec = front.service.spec
         if obstacle := explain_unreachable_service(
-            flow, front.service.spec, client=None, may_change=False
+            flow, spec, self._view.forecast(spec), client=None, may_change=False
         ):
             reason, hint = obstacle
             sent.state.port_problems[f"'{front.name}' {reason}; {hint}"] = None

@@ -11,9 +11,11 @@ from simswarm.runner.state.readiness import (
 )
 from simswarm.runner.state.shortages import find_shortages
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.containers import sketch_container
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
+from simswarm.swarm.model.specs import ReplicatedJob, ServiceSpec
 from simswarm.worlds.sim.distributions import Fixed, Quantiles, Uniform
+from simswarm.worlds.sim.machine.forecast import forecast_container
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL
 from simswarm.worlds.sim.world import World
 
@@ -56,9 +58,9 @@ def compute_time_limit(world: World, services: Iterable[ServiceSpec]) -> Duratio
 def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
     """Estimate the maximum time that a service needs to stop and become ready again."""
     task, mode = service.task, service.mode
-    program = task.container.command + task.container.args
-    name = world.registry.resolve_image(task.container.image).name
-    image = world.images.get_service_behaviour(service.name, name, program)
+    config = sketch_container(service)
+    image = world.registry.get_container_behaviour(config)
+    forecast = forecast_container(config, image)
     steps = image.pull, image.create, image.start
     total = sum(map(get_duration_upper_bound, steps)) + max(
         get_duration_upper_bound(image.listen), get_duration_upper_bound(image.healthy)
@@ -67,8 +69,10 @@ def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
         total += task.container.health.interval or CHECK_INTERVAL
     if task.restart is not None:
         total += task.restart.delay or 0
-    if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):
+    if image.exit is not None and config.is_job:
         total += get_duration_upper_bound(image.exit.after)
+    if forecast.server_start or (config.is_job and forecast.exit_code is not None):
+        total += forecast.sleep_time
     total += task.container.stop_grace or 0
     if isinstance(mode, ReplicatedJob):
         total *= -(-mode.total_completions // max(1, mode.max_concurrent))

@@ -11,15 +11,8 @@ ARP_CACHE = "model.arp_cache"
 """The key of the assumption that a node's containers share an ARP cache. No setting changes it."""
 MEMORY_LEAK = "model.memory_leak"
 """The key of the assumption that a memory leak doesn't matter if its kill follows the run."""
-DEFAULT_NETWORK_KEY = "model.default_network"
-"""The key of the assumption that services of an unnamed stack join only the networks they list."""
 HEALTH_CHECK = "model.health_check"
 """The key of the assumption that the command of a health check detects the simulated health."""
-OPEN_PORT = "model.open_port"
-"""The key of the assumption that a container responds to `traffic` whatever its command is."""
-COMMANDS = "cluster.commands"
-SHELLS_EXIT = "cluster.shells_exit"
-"""The keys of the switches without which a container keeps running whatever its command is."""
 MAX_SUBJECTS = 6
 """The maximum number of additional images, services, flows or nodes named in one line of the
 assumptions report.

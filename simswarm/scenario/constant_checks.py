@@ -24,7 +24,7 @@ _OPERATOR = re.compile(r"(&&|\|\||;|\n)\s*")
 
 def find_constant_result(test: Sequence[str]) -> bool | None:
     """Return True if a health check can't fail, False if it can't succeed, and otherwise None."""
-    script = _DISCARDED_OUTPUT.sub(" ", _QUOTED.sub("_", extract_check_script(test)))
+    script = _DISCARDED_OUTPUT.sub(" ", _QUOTED.sub("_", _extract_check_script(test)))
     if _OTHER_SYNTAX.search(script):
         return None
     parts = [";", *_OPERATOR.split(script.strip().removesuffix(";"))]
@@ -50,7 +50,7 @@ def find_constant_result(test: Sequence[str]) -> bool | None:
     return results.pop() if len(results) == 1 else None
 
 
-def extract_check_script(test: Sequence[str]) -> str:
+def _extract_check_script(test: Sequence[str]) -> str:
     """Return the command of a health check in shell syntax."""
     if test and test[0] == "CMD-SHELL":
         return " ".join(test[1:2]).strip()

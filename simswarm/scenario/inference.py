@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.host_names import Mention, find_host_mentions
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application, Call, Quorum, Resolve
@@ -486,15 +487,13 @@ class _ApplicationInferrer:
     def _is_server(self, service: KnownService) -> bool:
         """Return True if a service is expected to serve requests, unlike a job or one-off task."""
         container = service.spec.task.container
-        images = [
-            self._scenario.image(version.task.container.image) for version in service.versions
-        ]
-        if service.is_job or all(image.listen == "never" for image in images):
+        forecasts = [forecast_service(version, self._scenario) for version in service.versions]
+        if service.is_job or not any(forecast.is_server for forecast in forecasts):
             return False
         if (service.spec.task.restart or RestartPolicy()).condition == RestartCondition.ANY:
             return True
-        if (exit := images[0].exit) is not None and exit.after != "never":
-            return exit.code != 0
+        if (exit_code := forecasts[0].exit_code) is not None:
+            return exit_code != 0
         words = " ".join((service.short_name, *container.command, *container.args))
         is_named = ONE_SHOT.search(service.short_name if container.health else words) is not None
         return bool(service.ports) or not is_named

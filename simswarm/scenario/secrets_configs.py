@@ -82,8 +82,6 @@ class Files(NamedTuple):
     client: ClientChoice = DEFAULT_CLIENT
     real_paths: bool = False
     """If True, relative bind mount paths are resolved against `folder`, as in live runs."""
-    default_network: bool = False
-    """If True, services without networks join a default network, even in an unnamed stack."""
     budget: SizeBudget | None = None
     """The size budget shared by a scenario's stacks and commands; None for a standalone stack."""
     uses_placeholders: bool = False

@@ -63,7 +63,7 @@ BACKLOG_LIMIT = 10_000
 
 
 def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scenario:
-    """Load the scenario to serve; `cluster.commands` and `cluster.digests` default to on.
+    """Load the scenario to serve.
 
     Raises:
         ScenarioError: The scenario is invalid, or does not describe a full swarm.
@@ -71,9 +71,7 @@ def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scena
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_interactive_scenario(source, settings)
     require_supported_scenario(scenario)
-    unset = {"commands", "digests"} - scenario.cluster.model_fields_set
-    cluster = scenario.cluster.model_copy(update=dict.fromkeys(sorted(unset), True))
-    return scenario.model_copy(update={"cluster": cluster})
+    return scenario
 
 
 def parse_speed(text: str) -> float:

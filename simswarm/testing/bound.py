@@ -13,7 +13,7 @@ The convergence check itself is implemented in `runner/expectations/converged.py
 
 from __future__ import annotations
 
-from simswarm.runner.sim_settings import build_simulated_image
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.scenario.services import list_services_deployed_by_events

@@ -3,9 +3,7 @@
 import pytest
 
 from simswarm.analysis.sweep.notes import describe_run
-from simswarm.cli.assumptions import format_assumptions
 from simswarm.runner.runner import play
-from simswarm.scenario.assumptions import DEFAULT_NETWORK_KEY
 from simswarm.scenario.loading.load import load_scenario
 
 pytestmark = pytest.mark.slow
@@ -33,25 +31,6 @@ def run(tmp_path):
     file = tmp_path / "s.yaml"
     file.write_text(SCENARIO)
     return lambda settings: play(load_scenario(file, settings))
-
-
-def test_stopping_a_task_without_a_network_is_an_assumption(run):
-    assumptions = run({}).assumptions
-    [found] = [entry for entry in assumptions if entry.key == DEFAULT_NETWORK_KEY]
-    assert "add `networks: [default]` to web" in found.reason
-    assert "no default network" in format_assumptions(assumptions, verbose=False)[0]
-
-
-@pytest.mark.parametrize(
-    "settings",
-    [
-        {"stack.services.web.networks": ["default"]},
-        {"stack.services.web.ports": ["80:80"]},
-        {"events": [{"id": "drain", "at": "1s", "scale": {"web": 4}}]},
-    ],
-)
-def test_the_default_network_is_not_listed_if_it_changes_no_stop(run, settings):
-    assert DEFAULT_NETWORK_KEY not in [entry.key for entry in run(settings).assumptions]
 
 
 def test_a_count_of_current_tasks_is_explained_outside_the_trace(run):

@@ -18,7 +18,7 @@ from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.support import check_live_support
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario, read_scenario
-from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
+from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, HealthCheck
 from simswarm.swarm.base.errors import InvalidSpec, Unavailable
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.guest import engine_api
@@ -146,8 +146,8 @@ def test_a_name_leads_to_the_image_that_behaves_as_written(image, was_pulled, so
     assert (found.rpartition("-")[0] or found) == source
 
 
-def life(behaviour=None, *, is_job=False, commands=False, **config):
-    service = Service("web", Application([0], 1, 1), is_job, commands)
+def life(behaviour=None, *, is_job=False, **config):
+    service = Service("web", Application([0], 1, 1), is_job)
     container = ContainerConfig("", "a", "t1", "web", 1, **config)
     return sample_lifecycle(container, behaviour or ImageBehaviour(), 5 * SECOND, service)
 
@@ -188,11 +188,19 @@ def test_a_containers_lifecycle_has_the_simulations_defaults_and_its_own_draws()
 
 def test_a_command_runs_only_if_the_simulation_would_interpret_it():
     words = ("/bin/bash", "-c", "while true; do sleep 1; done")
-    assert life(args=words).command == ()
-    assert life(args=words, commands=True).command == (BUSYBOX, "sh", *words[1:])
-    assert life(args=("httpd", "-f"), commands=True).command == ()
-    assert life(commands=True).command == ()
-    assert life(health=HealthCheck(("CMD", "false")), commands=True).healthy is None
+    assert life(args=words).command == (BUSYBOX, "sh", *words[1:])
+    assert life(args=("httpd", "-f")).command == ()
+    assert life().command == ()
+    assert life(health=HealthCheck(("CMD", "false"))).healthy is None
+
+
+def test_a_stub_exits_and_listens_like_a_simulated_container():
+    shell = life(args=("sh",))
+    assert (shell.exit_after, shell.exit_code) == (0.01, 0)
+    assert life(args=("sh",), options=ContainerOptions(tty=True)).exit_after is None
+    assert life(ImageBehaviour(is_described=True), args=("sh",)).exit_after is None
+    assert life(args=("sleep", "9")).listen is None
+    assert life(ImageBehaviour(is_server=True), args=("sleep", "9")).listen == 2
 
 
 @pytest.mark.parametrize(("middle", "slot"), [("12", 12), ("1" * 25, None)])

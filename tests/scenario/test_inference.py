@@ -345,7 +345,7 @@ def test_a_bind_mount_is_state_where_programs_keep_data(mount: str, is_state: bo
         ({"traffic": []}, False),
     ],
 )
-def test_dependencies_bring_gossip_and_the_default_network(
+def test_only_dependencies_bring_gossip_but_the_default_network_is_always_there(
     keys: dict[str, Any], are_connected: bool
 ) -> None:
     scenario = scenario_of({"web": WEB | {"depends_on": ["db"]}, "db": DB}, **keys)
@@ -353,4 +353,4 @@ def test_dependencies_bring_gossip_and_the_default_network(
     assert running.cluster.gossip is are_connected
     for one in (scenario, load_locked(format_locked_scenario(running))):
         networks = [network.target for spec in one.services for network in spec.task.networks]
-        assert networks == ["default", "default"] * are_connected
+        assert networks == ["default", "default"]

@@ -16,10 +16,6 @@ from simswarm.analysis.audit.services.lifetime import runs_migration
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
-from simswarm.runner.results.default_network import (
-    explain_missing_network,
-    find_unattached_services,
-)
 from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
@@ -273,11 +269,6 @@ def list_routine_assumptions(setup: Setup) -> Iterator[RoutineAssumption]:
         )
     for text in list_memory_assumptions(audit_input):
         yield RoutineAssumption("enough memory", text)
-    if unattached := sorted(find_unattached_services(audit_input.scenario) & set(setup.profiles)):
-        yield RoutineAssumption(
-            f"no network delay in stops of {_abbreviate(unattached)}",
-            explain_missing_network(unattached),
-        )
     for members in dict.fromkeys(profile.quorum for profile in profiles if profile.quorum):
         if not any(name in audit_input.scenario.applications for name in members):
             yield RoutineAssumption(

@@ -274,7 +274,7 @@ def _describe_unplaced_services(runner: ScenarioRunner, names: Sequence[str]) ->
 
 def _is_serving(view: ClusterView, container: ground_truth.Container) -> bool:
     """Return True if a container is listening, or if its image is not a server."""
-    return container.listening or not view.is_server(container.image)
+    return not view.awaits_server(container)
 
 
 def _measure_convergence_time(

@@ -24,15 +24,11 @@ from simswarm.runner.results.assumptions import (
     find_unused_settings,
     format_image_key,
 )
-from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.scenario.assumptions import (
-    COMMANDS,
-    DEFAULT_NETWORK_KEY,
     HEALTH_CHECK,
-    OPEN_PORT,
-    SHELLS_EXIT,
     Assumption,
 )
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
@@ -236,10 +232,8 @@ def _convert_assumption_to_input(
     assumption: Assumption, scenario: Scenario, usage: Usage
 ) -> Input | SkippedInput:
     key, value = assumption.key, assumption.value
-    if key in (DEFAULT_NETWORK_KEY, HEALTH_CHECK, OPEN_PORT):
+    if key == HEALTH_CHECK:
         return SkippedInput(key, assumption.reason)
-    if key in (COMMANDS, SHELLS_EXIT):
-        return ChoiceInput(key, value, ("on",))
     if key.startswith("cluster.") and not key.startswith("cluster.node."):
         return SkippedInput(key, "the stack can't run without this setting")
     match assumption.field:

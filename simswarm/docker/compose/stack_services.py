@@ -263,7 +263,7 @@ class _ServiceConverter:
 
     def _convert_networks(self) -> Iterator[NetworkReference]:
         declared, settings = dict(self._config.networks), dict(self._service.networks)
-        for key in get_network_keys(self._service, self._stack):
+        for key in get_network_keys(self._service, self._config, self._stack):
             if key not in declared and key != DEFAULT_NETWORK:
                 raise self._build_refusal(f"undefined network {go_quote(key)}", "networks")
             target = declared.get(key, NetworkConfig()).name or add_stack_prefix(self._stack, key)

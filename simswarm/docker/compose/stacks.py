@@ -22,7 +22,7 @@ from simswarm.docker.compose.model import (
     ServiceConfig,
 )
 from simswarm.docker.flags import go_quote
-from simswarm.swarm.base.values import Labels, labels, replace
+from simswarm.swarm.base.values import Labels, labels
 from simswarm.swarm.model.networks import (
     OVERLAY,
     Driver,
@@ -65,30 +65,19 @@ def find_used_networks(config: Config, stack: StackName) -> Mapping[str, Network
     if config.is_copy(stack):
         return declared
     keys = dict.fromkeys(
-        key for service in config.services for key in get_network_keys(service, stack)
+        key for service in config.services for key in get_network_keys(service, config, stack)
     )
     return {key: declared.get(key, NetworkConfig()) for key in keys}
 
 
-def get_network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
-    """Return the keys of the networks that a service uses."""
-    if not service.networks and stack is not None:
+def get_network_keys(service: ServiceConfig, config: Config, stack: StackName) -> Sequence[str]:
+    """Return the keys of the networks that a service of the stack file `config` uses.
+
+    A service that lists none joins `default`, unless the file was exported from a running swarm.
+    """
+    if not service.networks and not config.is_copy(stack):
         return (DEFAULT_NETWORK,)
     return [key for key, _ in service.networks]
-
-
-def with_default_network(config: Config) -> Config:
-    """Return the stack with every service that lists no networks attached to `default`.
-
-    A stack file that was exported from a running swarm is returned unchanged.
-    """
-    if config.is_copy(None):
-        return config
-    services = (
-        replace(service, networks=service.networks or ((DEFAULT_NETWORK, None),))
-        for service in config.services
-    )
-    return replace(config, services=tuple(services))
 
 
 def build_network_spec(key: str, network: NetworkConfig, stack: StackName) -> NetworkSpec:

@@ -21,7 +21,8 @@ from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import RealRun, simulate_in_process
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.live.validate.validation import build_simulated_scenario
-from simswarm.runner.sim_settings import build_network_profile, build_simulated_image
+from simswarm.runner.sim_settings import build_network_profile
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,

@@ -10,8 +10,6 @@ from simswarm.live.validate.differences import Difference
 from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
-from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.images import shorten_image_name
 
 NOTABLE = Tolerance(0.3, 0.3, 0.25)
 """The tolerance within which real and simulated medians are considered equal."""
@@ -34,12 +32,8 @@ def find_likely_reasons(
     facts: Sequence[Difference],
     samples: Sequence[Sample],
     runs: Sequence[RealRun],
-    omissions: Iterable[str] = (),
 ) -> list[str]:
-    """Return the likely causes of mispredictions, most likely first, and any machine faults.
-
-    `omissions` describes the parts of the scenario that only the real runs have executed.
-    """
+    """Return the likely causes of mispredictions, most likely first, and any machine faults."""
     missed = [prediction for prediction in predictions if prediction.predicted is False]
     deciding = [fact for fact in facts if fact.decides]
     reasons = list(_describe_disturbances(runs))
@@ -78,7 +72,6 @@ def find_likely_reasons(
         *_describe_lost_replicas(samples, [run for run in observed if run.column in columns]),
         *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
-        *omissions,
         *times,
         *reasons,
     ]
@@ -264,23 +257,6 @@ def _compute_median(spans: Iterable[Span], quantity: Quantity, image: str | None
     """Return the median of a quantity for one image, or for all images if `image` is None."""
     own = [span for span in spans if span.quantity == quantity and image in (None, span.image)]
     return median(span.seconds for span in prefer_timeline_spans(own)) if own else None
-
-
-def describe_ignored_commands(scenario: Scenario, runs: Sequence[RealRun]) -> Iterator[str]:
-    """Yield a hint if real images have run commands that the simulation ignores."""
-    if scenario.cluster.commands:
-        return
-    names = []
-    for spec in scenario.services:
-        container = spec.task.container
-        is_real = any(shorten_image_name(container.image) not in run.stub_images for run in runs)
-        if is_real and (container.command or container.args):
-            names.append(spec.name)
-    if names:
-        yield (
-            f"the simulation ignores the command of {', '.join(names)}: describe its behavior "
-            "under `images` (`exit`, `listen`), or set `cluster.commands: on` for simple commands"
-        )
 
 
 def _describe_scenario_deviations(runs: Sequence[RealRun]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass
 from simswarm.live.compare.sides import adapt_scenario_to_real_run
 from simswarm.live.validate.differences import Difference, find_differences
 from simswarm.live.validate.prediction import Cell, Prediction, evaluate_predictions
-from simswarm.live.validate.reasons import describe_ignored_commands, find_likely_reasons
+from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.live.validate.score import compute_scores
 from simswarm.runner.results.result import Json
@@ -121,8 +121,7 @@ def evaluate(
     """
     found = evaluate_predictions(scenario, samples, runs, failures or {})
     facts = find_differences(samples, runs)
-    omissions = describe_ignored_commands(scenario, runs)
-    reasons = find_likely_reasons(found, facts, samples, runs, omissions)
+    reasons = find_likely_reasons(found, facts, samples, runs)
     return Validation(scenario, samples, runs, found, facts, reasons)
 
 

@@ -167,15 +167,20 @@ async def _transfer(
 
 async def _send_request(invocation: Invocation, node: str, port: int, timeout: Duration) -> Outcome:
     """Send a request to a container of `docker run`, which needs no event, or else to the swarm."""
-    container = await find_publishing_container(invocation, node, port)
-    if container is None:
+    publisher = await find_publishing_container(invocation, node, port)
+    if publisher is None:
         request = actions.Request.model_construct(
             node=node, port=port, source=invocation.node, timeout=timeout
         )
         return await invocation.playground.session.send_request(request)
+    container, target = publisher
     name = container.config.name
-    if container.runs_no_server:
+    if not container.forecast.is_server:
         return Outcome(node, error=requests.REFUSED, cause=f"{name} runs no server")
+    if not container.forecast.listens_on(target):
+        return Outcome(
+            node, error=requests.REFUSED, cause=f"{name} doesn't listen on port {target}"
+        )
     return Outcome(node, task=name, route=Route(node=node))
 
 

@@ -15,10 +15,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.assumptions import (
     ARP_CACHE,
-    COMMANDS,
-    DEFAULT_NETWORK_KEY,
     HEALTH_CHECK,
-    SHELLS_EXIT,
     Assumption,
 )
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
@@ -298,7 +295,7 @@ def select_relevant_assumptions(
         if field in IMAGE_ASSUMPTIONS
     }
     if not is_about_tasks:
-        idle |= {COMMANDS, DEFAULT_NETWORK_KEY, HEALTH_CHECK, SHELLS_EXIT}
+        idle.add(HEALTH_CHECK)
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [

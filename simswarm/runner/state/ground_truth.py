@@ -140,8 +140,6 @@ class GroundTruth:
     """Node → the number of times that any peer declared it dead."""
     image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """Engine action (`start`, `stop`, …, or `check` for health checks) → the affected images."""
-    stopped_services: set[str] = field(default_factory=set)
-    """The services of which an engine has stopped a container on request."""
     started_last: dict[str, Instant] = field(default_factory=dict)
     """Image → the time at which its newest container was started."""
 
@@ -332,8 +330,6 @@ class GroundTruth:
                     self.image_actions["check"].add(container.image)
                 self.containers[key] = container
                 self._adjust_healthy_container_count(container, 1)
-            case "stop":
-                self.stopped_services.add(record.get("service", ""))
             case "die":
                 gone = self.containers.pop(key, None)
                 if gone is not None:

@@ -18,12 +18,12 @@ from simswarm.swarm.model.specs import RestartCondition
 def find_unready_services(view: ClusterView) -> dict[str, str]:
     """Return an explanation for each service whose tasks aren't all running and listening.
 
-    A job must be complete. A container whose image has `listen: never` only needs to run.
+    A job must be complete. A container that starts no server only needs to run.
     """
     not_listening = {
         container.service: container
         for container in view.truth.containers.values()
-        if not container.listening and view.is_server(container.image)
+        if view.awaits_server(container)
     }
     reasons = {}
     for name, service in sorted(view.committed.services_by_name.items()):
@@ -49,7 +49,7 @@ def _is_completed_one_shot_service(view: ClusterView, service: ServiceFacts) -> 
     if service.is_job or task.restart is None or task.restart.condition is RestartCondition.ANY:
         return False
     is_finished = not service.wanted and states.count(TaskState.COMPLETE) >= max(1, service.desired)
-    return is_finished and view.exits_successfully(service)
+    return is_finished and view.forecast(service.service.spec).exit_code == 0
 
 
 def _is_missing_node_tasks(view: ClusterView, service: ServiceFacts) -> bool:

@@ -8,22 +8,24 @@ from simswarm.check.monitor import Monitor
 from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import DEFAULT_CLIENT
-from simswarm.runner.state.commands import CommandUse
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.events import ActionResults, EventTimes
-from simswarm.runner.state.ground_truth import GroundTruth
+from simswarm.runner.state.ground_truth import Container, GroundTruth
 from simswarm.runner.state.health_checks import HealthCheckUse
 from simswarm.runner.state.requests import Requests
 from simswarm.runner.state.split_brain import SplitBrain
 from simswarm.runner.state.stalled_store import find_expired_ready_nodes, has_uncommitted_entries
+from simswarm.scenario.containers import sketch_container
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network
+from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
@@ -49,7 +51,6 @@ class ClusterView:
         self.data = DataUse(world, self.committed, self.truth)
         """The directories in which the running containers store data."""
         self.health_checks = HealthCheckUse(self.committed)
-        self.commands = CommandUse(world)
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""
@@ -160,17 +161,17 @@ class ClusterView:
         storage = () if found is None else self.data.build_writer(found).storage
         return not storage or any(entry.directory.location.scope != "swarm" for entry in storage)
 
-    def is_server(self, image: str) -> bool:
-        """Return True if the containers of a simulated image ever accept connections."""
-        return self._world.registry.get_image_behaviour(image).listen is not None
+    def forecast(self, spec: ServiceSpec) -> Forecast:
+        """Predict the life of a container that a service with this spec would start now."""
+        config = sketch_container(spec)
+        return forecast_container(config, self._world.registry.get_container_behaviour(config))
 
-    def exits_successfully(self, service: ServiceFacts) -> bool:
-        """Return True if a service's simulated containers eventually exit with code 0."""
-        container = service.service.spec.task.container
-        program = container.command + container.args
-        image = self._world.registry.resolve_image(container.image).name
-        exit = self._world.images.get_service_behaviour(service.name, image, program).exit
-        return exit is not None and exit.code == 0
+    def awaits_server(self, container: Container) -> bool:
+        """Return True if a running container doesn't listen, although it will start a server."""
+        service = self.committed.services_by_name.get(container.service)
+        if container.listening or service is None:
+            return False
+        return self.forecast(service.service.spec).is_server
 
     @property
     def has_network_faults(self) -> bool:

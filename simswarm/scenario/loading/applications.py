@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.host_names import Mention
 from simswarm.scenario.inference import (
     InferenceResult,
@@ -282,12 +283,17 @@ def _find_unreachable_calls(
     """Yield a finding for each explicit call or need whose target is unreachable."""
     for use in _list_references(scenario.applications, services):
         callees = services.resolve_from_caller(use.name, use.caller)
-        images = [spec.task.container.image for callee in callees for spec in callee.versions]
+        specs = [spec for callee in callees for spec in callee.versions]
         if services.find_by_name_or_alias(use.name) and not callees:
             message = f"'{use.name}' shares no network with '{use.caller.name}'"
             yield use.make_finding("W230", message, _COMMON_NETWORK)
-        elif images and all(scenario.image(image).listen == "never" for image in images):
-            hint = f"'{images[0]}' has listen: never"
+        elif specs and not any(forecast_service(spec, scenario).is_server for spec in specs):
+            image = specs[0].task.container.image
+            hint = f"'{image}' has listen: never"
+            if scenario.image(image).listen is None:
+                hint = (
+                    f"its command starts no server; for a placeholder, set `listen` for '{image}'"
+                )
             yield use.make_finding("W230", f"'{use.name}' accepts no connections", hint)
 
 

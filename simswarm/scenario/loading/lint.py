@@ -245,8 +245,6 @@ def lint_services(stack: LoadedStack) -> Iterator[Problem]:
 
 
 def _lint_endless_jobs(reading: Reading) -> Iterator[Problem]:
-    if reading.scenario.cluster.commands:
-        return  # their commands may end them
     for stack in reading.stacks:
         for spec in stack.services:
             if any(list_job_duration_settings(reading.scenario, [spec])):

@@ -31,7 +31,6 @@ from simswarm.files.problems import (
 )
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.moments import parse_event_id
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.applications import lint_unreachable_hosts
 from simswarm.scenario.loading.assume import (
     apply_assumed_settings,
@@ -542,17 +541,12 @@ class _Loader:
             translator = Translator(self._read_document, (), Scenario, prepared)
             self._problems += [*stacks.problems, *translator.problems(error)]
             return self._load_valid_parts(prepared, error, stacks)
-        if _needs_default_network(scenario, stacks):
-            prepared, stacks = self._resolve_variables_and_stacks(
-                scenario.name, data, default_network=True
-            )
-            scenario = Scenario.model_validate(prepared)
         self._problems += stacks.problems
         self._attach_source_locations(scenario, stacks)
         return Reading(scenario, self._read_document, data, tuple(stacks.read))
 
     def _resolve_variables_and_stacks(
-        self, name: str, data: dict[str, Any], *, default_network: bool = False
+        self, name: str, data: dict[str, Any]
     ) -> tuple[dict[str, Any], StackReader]:
         """Resolve variables and stacks, and return data that is ready for model validation."""
         prepared = _expand_shorthands({"name": name, **_drop_unknown_extension_keys(data)})
@@ -564,7 +558,6 @@ class _Loader:
             variables=environment.values,
             client=get_client_and_engine_versions(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
-            default_network=default_network or self._for_plan or _has_internal_traffic(prepared),
             uses_placeholders=self._named.is_untrusted,
         )
         stacks = StackReader(self._read_document, settings)
@@ -680,24 +673,6 @@ class _Loader:
         code = "E170" if is_key else first.code
         message, place = f"{path}: {first.message}", where[:3] if is_key else where
         return [self._read_document.problem(code, message, place, first.hint, key=is_key)]
-
-
-def _has_internal_traffic(data: Mapping[str, Any]) -> bool:
-    """Return True if a flow goes from container to container, which needs a shared network."""
-    traffic = data.get("traffic")
-    return isinstance(traffic, list) and any(
-        isinstance(flow, dict) and flow.get("via") in ("vip", "dnsrr") for flow in traffic
-    )
-
-
-def _needs_default_network(scenario: Scenario, stacks: StackReader) -> bool:
-    """Return True if services depend on each other, and some are not attached to any network."""
-    services = (service for stack in stacks.read for service in stack.config.services)
-    return (
-        bool(scenario.traffic or scenario.applications)
-        and not all(service.networks for service in services)
-        and infer_applications(scenario).has_dependencies
-    )
 
 
 def _format_value(value: Any) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
-from simswarm.docker.compose.stacks import with_default_network
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
@@ -94,7 +94,7 @@ def list_external_resource_settings(scenario: Scenario) -> Iterator[Setting]:
     available = list_available_resources(scenario)
     missing: dict[str, dict[str, None]] = {}
     for stack in scenario.all_stacks:
-        for (kind, name), _ in list_required_resources(with_default_network(stack.config)):
+        for (kind, name), _ in list_required_resources(stack.config):
             if (kind, name) not in available:
                 missing.setdefault(f"{kind}s", {})[name] = None
     for kinds, names in missing.items():
@@ -141,6 +141,7 @@ def list_job_duration_settings(
         if (
             not isinstance(spec.mode, ReplicatedJob | GlobalJob)
             or shorten_image_name(image) in done
+            or forecast_service(spec, scenario).exit_code is not None
         ):
             continue
         done.add(shorten_image_name(image))

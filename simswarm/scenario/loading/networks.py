@@ -7,6 +7,7 @@ from itertools import product
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.targets import is_name, serialize_target
 from simswarm.scenario.inference import infer_applications
@@ -16,6 +17,7 @@ from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.services import Services
 from simswarm.swarm.model.specs import ServiceSpec, list_tcp_ports
+from simswarm.worlds.sim.machine.forecast import Forecast
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
@@ -172,16 +174,25 @@ def _lint_unreachable_flows(reading: Reading, nodes: Sequence[str]) -> Iterator[
         for spec in specs:
             if flow.through and flow.via in BY_PORT and not known.by_name[spec.name].ports:
                 continue  # an error: E182
-            if obstacle := explain_unreachable_service(flow, spec, client, may_change=may_change):
+            forecast = forecast_service(spec, scenario)
+            if obstacle := explain_unreachable_service(
+                flow, spec, forecast, client, may_change=may_change
+            ):
                 yield problem("W216", f"'{spec.name}' {obstacle[0]}", path, obstacle[1])
 
 
 def explain_unreachable_service(
-    flow: Flow, spec: ServiceSpec, client: ServiceSpec | None, *, may_change: bool
+    flow: Flow,
+    spec: ServiceSpec,
+    forecast: Forecast,
+    client: ServiceSpec | None,
+    *,
+    may_change: bool,
 ) -> tuple[str, str] | None:
     """Return the reason why a flow's requests can't reach a service, and a hint, or None.
 
-    `client` is the service that sends the requests, if known.
+    `forecast` describes the service's containers. `client` is the service that sends the
+    requests, if known.
     """
     ports = () if spec.endpoint is None else spec.endpoint.ports
     in_mode = [port for port in ports if port.mode == flow.via]
@@ -201,6 +212,10 @@ def explain_unreachable_service(
             return "publishes no port in host mode", "set mode: host on a port, or use via: ingress"
     if published and all(published) and flow.port not in (None, *published) and not may_change:
         return f"doesn't publish port {flow.port}", f"did you mean {published[0]}?"
+    used = [port for port in list_tcp_ports(in_mode) if flow.port in (None, port.published)]
+    if used and not forecast.listens_on(used[0].target) and not may_change:
+        own = forecast.ports[0]
+        return f"listens on port {own}, not on {used[0].target}", f"set the target port to {own}"
     return None
 
 

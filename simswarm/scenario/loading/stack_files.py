@@ -27,7 +27,6 @@ from simswarm.docker.compose.stack_services import InvalidEnumValue, build_servi
 from simswarm.docker.compose.stacks import (
     build_network_spec,
     find_used_networks,
-    with_default_network,
 )
 from simswarm.docker.compose.variables import VariableUse, find_empty_variables, find_variable_uses
 from simswarm.docker.compose.yaml import StackDocument
@@ -189,8 +188,6 @@ def _read_with_client_version(
         if purpose != "deploy":
             return LoadedStack(sources[0].document, sources[0].base, content, config, (), ())
         report.warn_about_ignored_keys(config, contents)
-        if files.default_network:
-            config = with_default_network(config)
         services = build_service_specs(config)
     except StackRefusal as refusal:
         report.report_refusal(refusal, config)

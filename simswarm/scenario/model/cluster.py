@@ -359,14 +359,6 @@ class Cluster(FrozenModel):
     """
     lifeguard: Switch = True
     """If false, gossip detects failures with plain SWIM. Docker always uses Lifeguard."""
-    commands: Switch = False
-    """If true, containers interpret simple commands, such as `sleep 5` or `sh -c 'exit 1'`."""
-    shells_exit: Switch = False
-    """If true, a task exits at once if its command is a shell without a terminal, as in Docker.
-    A shell is the default command of base images such as `alpine` and `ubuntu`."""
-    digests: Switch | None = None
-    """True if docker commands pin the digests of images. Default: only where that can matter, in a
-    scenario with a `push` or `registry` event."""
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine version to emulate where Swarm's behavior differs between versions."""
     client: ClientField | None = None

@@ -172,7 +172,7 @@ class ImageBehaviour(FrozenModel):
     """The memory that each container uses: a size, or a leak. By default it uses none."""
     entrypoint: tuple[AnyText, ...] | None = None
     command: tuple[AnyText, ...] | None = None
-    """The image's `CMD`. With `cluster.commands`, containers interpret `ENTRYPOINT` and `CMD`."""
+    """The image's `CMD`. Containers interpret `ENTRYPOINT` and `CMD` if they are simple."""
     holds: Holds | None = None
     """The state that the program holds. This and the following settings default to the facts about
     a well-known image.
@@ -204,6 +204,12 @@ class ImageBehaviour(FrozenModel):
         return replace(known, **stated)
 
     @property
+    def describes_program(self) -> bool:
+        """True if a setting says how the image's containers behave while they run."""
+        settings = (self.listen, self.healthy, self.sigterm, self.exit, self.memory)
+        return self.stop != Fixed(0) or any(value is not None for value in settings)
+
+    @property
     def defaulted_timings(self) -> list[str]:
         """The timing settings (`pull`, `start`) that the scenario leaves at their defaults."""
         return [field for field in ("pull", "start") if field not in self.model_fields_set]
@@ -222,8 +228,6 @@ class ImageBehaviour(FrozenModel):
     def with_change(self, change: ImageChange) -> Self:
         """Return a copy of this image behavior with the changes of an `image` event applied."""
         overrides = {name: getattr(change, name) for name in sorted(change.model_fields_set)}
-        if change.exit is not None and change.exit.after == "never":
-            overrides["exit"] = None
         return self.model_copy(update=overrides)
 
 

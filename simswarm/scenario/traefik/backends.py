@@ -76,6 +76,16 @@ def find_missing_port(spec: ServiceSpec) -> Ignored | None:
     return Ignored(reason, f"add {' and '.join(keys)} to deploy.labels")
 
 
+def find_only_port(spec: ServiceSpec) -> int | None:
+    """Return the container port that a service's labels name, or None if none or several."""
+    ports = {
+        int(value)
+        for key, value in spec.labels
+        if (_PORT.fullmatch(key) or _VERSION_1_PORT.fullmatch(key)) and value.isdecimal()
+    }
+    return ports.pop() if len(ports) == 1 else None
+
+
 def lacks_port_label(spec: ServiceSpec) -> bool:
     """Return True if a service has Traefik's labels, but no version finds its ports among them."""
     labels = select_traefik_labels(spec.labels)

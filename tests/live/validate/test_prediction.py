@@ -8,7 +8,7 @@ import pytest
 from simswarm.live.compare.history import History
 from simswarm.live.compare.tolerances import EXACT, LATENCY, TIMER, WORK, Tolerance
 from simswarm.live.validate.prediction import Prediction, build_measure, evaluate_predictions
-from simswarm.live.validate.reasons import describe_ignored_commands, find_likely_reasons
+from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import Outcome, RealColumn, RealRun, Sample
 from simswarm.live.validate.score import compute_scores
 from simswarm.live.validate.validation import evaluate
@@ -62,17 +62,6 @@ def test_a_limit_is_blamed_only_if_it_separates_similar_times(seconds, is_blamed
     run = real(Outcome("fail", seconds))
     (reason,) = find_likely_reasons([judged(run)], [], [], [run])
     assert ("but on the other side of its limit" in reason) is is_blamed
-
-
-@pytest.mark.parametrize(("commands", "hint_count"), [("off", 1), ("on", 0)])
-def test_a_command_that_only_the_real_image_runs_gets_a_hint(commands, hint_count):
-    scenario = load_scenario(
-        f"simswarm: 1\ncluster: {{commands: {commands}}}\n"
-        "stack: {services: {cron: {image: 'debian:12', command: sleep 3}, web: {image: 'web:1'}}}"
-    )
-    hints = list(describe_ignored_commands(scenario, [real(Outcome("fail", 21.0))]))
-    assert len(hints) == hint_count
-    assert all("the command of cron:" in hint for hint in hints)
 
 
 def test_one_missed_run_among_predicted_ones_is_a_miss():

@@ -64,9 +64,8 @@ class FakeProgram:
 class Server(Bench):
     """One container at the moment of its start; `program` holds arguments for `FakeProgram`."""
 
-    def __init__(self, image=None, health=None, program=None, *, commands=False, **options):
+    def __init__(self, image=None, health=None, program=None, **options):
         super().__init__(web=image or ImageBehaviour(), **options)
-        self.images.runs_commands = commands
         if program is not None:
             self.program = FakeProgram(self.env, **program)
             self.engine.new_program = lambda _: self.program
@@ -125,17 +124,16 @@ def test_a_written_healthy_does_not_wait_for_listening():
 
 
 @pytest.mark.parametrize(
-    ("test", "commands", "health"),
+    ("test", "health"),
     [
-        (("CMD", "true"), True, (1, None)),
-        (("CMD-SHELL", "exit 0"), True, (1, None)),
-        (("CMD-SHELL", "exit 1"), True, (None, 3)),
-        (("CMD-SHELL", "curl localhost || exit 1"), True, (2, None)),
-        (("CMD", "true"), False, (2, None)),
+        (("CMD", "true"), (1, None)),
+        (("CMD-SHELL", "exit 0"), (1, None)),
+        (("CMD-SHELL", "exit 1"), (None, 3)),
+        (("CMD-SHELL", "curl localhost || exit 1"), (2, None)),
     ],
 )
-def test_an_interpreted_check_that_asks_no_server_does_not_wait(test, commands, health):
-    server = Server(health=HealthCheck(test, interval=SECOND), commands=commands)
+def test_an_interpreted_check_that_asks_no_server_does_not_wait(test, health):
+    server = Server(health=HealthCheck(test, interval=SECOND))
     server.wait()
     assert server.health == health
 

@@ -53,17 +53,17 @@ def test_anything_else_is_unknown_rather_than_assumed(script):
 
 
 @pytest.mark.parametrize(
-    ("commands", "words", "error"),
+    ("words", "error"),
     [
-        (True, "app true", ""),
-        (True, "app sh -c 'sleep 9; exit 3'", "exit (3)"),
-        (True, "app sh -c 'echo starting; nginx'", "exit (7)"),
-        (False, "app true", "exit (7)"),
+        ("app true", ""),
+        ("app sh -c 'sleep 2; exit 3'", "exit (3)"),
+        ("app sh -c 'sleep 9; exit 3'", "exit (7)"),
+        ("app sh -c 'echo starting; nginx'", "exit (7)"),
     ],
 )
-def test_the_image_decides_where_the_command_does_not(commands, words, error):
+def test_a_container_ends_with_its_command_or_its_images_exit_whichever_is_first(words, error):
     images = {"app": {"exit": {"after": "5s", "code": 7}}}
-    swarm = simswarm.Cluster(1, 0, commands=commands, images=images)
+    swarm = simswarm.Cluster(1, 0, images=images)
     swarm.docker(f"service create --restart-condition none {words}")
     swarm.advance("20s")
     (task,) = swarm.tasks()
@@ -73,7 +73,7 @@ def test_the_image_decides_where_the_command_does_not(commands, words, error):
 
 @pytest.mark.parametrize(("check", "healthy"), [("exit 1", False), ("curl web || exit 1", True)])
 def test_a_health_check_fails_only_if_its_command_is_known_to(check, healthy):
-    swarm = simswarm.Cluster(1, 0, commands=True)
+    swarm = simswarm.Cluster(1, 0)
     swarm.docker(f"service create --name web --health-cmd '{check}' --health-interval 1s app")
     swarm.advance("20s")
     assert swarm.services["web"]["running"] == healthy

@@ -41,9 +41,12 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.memory_usage import select_memory_usage
 from simswarm.runner.results.result import Json
+from simswarm.scenario.containers import forecast_service
+from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.grammar.quantities import serialize_used_memory
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.time import format_duration
+from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 from simswarm.worlds.sim.machine.known_images import find_known_versions
 
 
@@ -163,6 +166,13 @@ def _build_images(setup: Setup, experiment: Experiment) -> Json:
         keys.pop("memory", None)
         if keys.get("listen") == "never":  # it is up while it runs
             keys["listen"] = "0s"
+    scenario = setup.audit_input.scenario
+    for spec in scenario.services:
+        forecast = forecast_service(spec, scenario)
+        # A command such as `sleep` is up while it runs, too.
+        if not forecast.is_server and (forecast.sleep_time or forecast.exit_code is None):
+            name = find_matching_image_name(spec.task.container.image, images)
+            images.setdefault(name, {}).setdefault("listen", serialize_distribution(LISTEN))
     if isinstance(experiment, MemoryTest):
         for name, size in select_memory_usage(setup.audit_input).items():
             images[name]["memory"] = serialize_used_memory(size)

@@ -9,8 +9,8 @@ from functools import cached_property
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
-from simswarm.runner.sim_settings import build_simulated_image
 from simswarm.runner.waiting import get_duration_upper_bound
+from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name

@@ -11,6 +11,7 @@ from simswarm.analysis.audit.services.lifetime import (
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.analysis.audit.services.storage import Storage
 from simswarm.runner.results.result import Json
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
@@ -26,14 +27,14 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
     """Return the services that are declared as not long-running, each with the reason."""
     scenario, reasons = audit_input.scenario, {}
     for service in Services(scenario):
-        exit = scenario.behaviour(service.spec).exit
+        forecast = forecast_service(service.spec, scenario)
         if service.is_job:
             reasons[service.name] = "a job"
         elif service.spec.mode == Replicated(0):
             reasons[service.name] = "0 replicas"
         elif audit_input.is_declared_one_shot(service.name):
             reasons[service.name] = "audit.one_shot"
-        elif exit is not None and exit.after != "never" and exit.code == 0:
+        elif forecast.exit_code == 0 and not forecast.sleep_time:
             reasons[service.name] = "its image exits"
     return reasons
 

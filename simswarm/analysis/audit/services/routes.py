@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.runner.results.result import Json
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.first_scenario import list_entry_flows
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
@@ -72,7 +73,7 @@ def _list_traffic_flows(audit_input: AuditInput, services: Services) -> Iterator
         if has_proxy_labels(service) and service.names and not (is_routed or service.is_job):
             flows.append({"to": service.name, "via": "vip", "rate": "5/s"})
     for flow in flows:
-        if scenario.behaviour(services.by_name[flow["to"]].spec).listen != "never":
+        if forecast_service(services.by_name[flow["to"]].spec, scenario).is_server:
             yield Flow.model_validate(flow)
 
 

@@ -11,10 +11,11 @@ from simswarm.worlds.sim.machine.containers import Container
 
 async def find_publishing_container(
     invocation: Invocation, node: str, port: int
-) -> Container | None:
+) -> tuple[Container, int] | None:
     """Return the running container that publishes a TCP port on a node and belongs to no task.
 
-    Return None if there is none, or if the current node can't reach `node`.
+    The second value is the container's own port. Return None if there is no such container, or if
+    the current node can't reach `node`.
     """
     playground = invocation.playground
     view = playground.session.runner.simulation.view
@@ -24,7 +25,7 @@ async def find_publishing_container(
     client = DaemonClient(replace(invocation, node=node))
     for summary in await client.call("GET /containers/json"):
         container = client.find_container(summary["Id"]).state
-        published = [(item.get("PublicPort"), item["Type"]) for item in summary["Ports"] or ()]
-        if not container.config.task and (port, "tcp") in published:
-            return container
+        for item in () if container.config.task else summary["Ports"] or ():
+            if (item.get("PublicPort"), item["Type"]) == (port, "tcp"):
+                return container, item["PrivatePort"]
     return None

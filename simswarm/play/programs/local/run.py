@@ -39,7 +39,6 @@ from simswarm.swarm.model.image_names import (
     normalize_image_reference,
 )
 from simswarm.worlds.sim.machine.containers import KILLED
-from simswarm.worlds.sim.machine.known_images import find_known_image
 
 MAX_CONTAINERS = 50
 """The most containers of `docker run` on one node, including stopped ones."""
@@ -97,8 +96,6 @@ async def _create_container(
 def _build_container_config(invocation: Invocation, parsed: ParsedArguments) -> Json:
     image, *words = parsed.args
     entrypoint = parsed.last("entrypoint")
-    if not words and not entrypoint:
-        words = list(find_known_image(image).command)
     network = parsed.last("network") or parsed.last("net") or "default"
     return {
         "Image": image,

@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.runner.outcome.base import RunContext
+from simswarm.scenario.containers import sketch_container
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.defaults import GOSSIP_CONVERGENCE, RESTART_DELAY, STOP_GRACE
-from simswarm.swarm.model.specs import TaskSpec
+from simswarm.swarm.model.specs import ServiceSpec, TaskSpec
 from simswarm.swarm.model.volumes import CLUSTER
 from simswarm.worlds.sim.distributions import U32, Distribution, sampler
 from simswarm.worlds.sim.machine.health import (
@@ -46,8 +47,9 @@ class Durations(NamedTuple):
 def compute_durations(run: RunContext, service: str, spec: TaskSpec) -> Durations:
     """Compute upper bounds on the start, run and stop times of a task with this spec."""
     container, world, cluster = spec.container, run.world, run.scenario.cluster
-    name = world.registry.resolve_image(container.image).name
-    image = world.images.get_service_behaviour(service, name, container.command + container.args)
+    image = world.registry.get_container_behaviour(
+        sketch_container(ServiceSpec(service, task=spec))
+    )
     start = sum(map(get_max_duration, (image.pull, image.create, image.start)))
     start += _time_to_first_health_result(run, service, spec, image)
     if container.secrets:

@@ -247,8 +247,6 @@ class Service(Value, frozen=True):
     name: str
     application: Application
     is_job: bool = False
-    runs_commands: bool = False
-    """True if stubs execute their container's command (the scenario setting `cluster.commands`)."""
 
 
 class UseServices(Value, frozen=True, tag="services"):

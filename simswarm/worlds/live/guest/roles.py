@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import posixpath
 import random
-from itertools import islice
 
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
 from simswarm.swarm.base.time import SECOND, Instant
@@ -18,14 +17,13 @@ from simswarm.worlds.live.stub.role import Lifecycle
 from simswarm.worlds.sim.distributions import U32, Distribution, Fixed, sampler
 from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.forecast import forecast_container
 from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.machine.images import Exit, ImageBehaviour, NeverHealthy
-from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand, health_check_passes
+from simswarm.worlds.sim.machine.shell import Shell, health_check_passes
 
 CHECK_SECONDS = 30.0
 """Docker's default for the interval and for the timeout of a health check."""
-MAX_TRIAL_STEPS = 100
-"""The number of steps (sleeps and outputs) interpreted to decide if a command is supported."""
 
 
 def sample_lifecycle(
@@ -41,25 +39,31 @@ def sample_lifecycle(
         service: The service to which the container's task belongs.
     """
     config = behaviour.complete(replace(config, is_job=service.is_job))
-    runs_commands = service.runs_commands
-    listen = None if behaviour.listen is None else _sample_seconds(behaviour.listen)
-    exit, command = (
-        behaviour.get_exit_behaviour(config),
-        _get_busybox_command(config) if runs_commands else (),
-    )
-    if runs_commands and Container("", config, behaviour).start_error:
+    forecast = forecast_container(config, behaviour)
+    startup = None if behaviour.listen is None else _sample_seconds(behaviour.listen)
+    listen = None
+    if startup is not None and forecast.server_start is not None:
+        listen = startup = startup + forecast.server_start / SECOND
+    elif is_request_to_server(config.health):
+        startup = None
+    exit, command = behaviour.exit, tuple[str, ...]()
+    if Container("", config, behaviour).start_error:
         exit = Exit(Fixed(0), CANNOT_START)
+    elif forecast.is_interpreted:
+        command = _get_busybox_command(config)
+    else:
+        exit = exit or behaviour.get_default_exit(config)
     check = config.health or HealthCheck()
     timeout = min(check.timeout / SECOND or CHECK_SECONDS, 2 * CHECK_SECONDS)
     is_queued = check.interval != CHECK_INTERVAL and is_request_to_server(check)
     return Lifecycle(
         started=started / SECOND,
         listen=listen,
-        healthy=_sample_time_until_healthy(config, behaviour, listen, service),
+        healthy=_sample_time_until_healthy(config, behaviour, startup, service),
         sigterm=behaviour.sigterm,
         # Subtract the default stop time, which models overhead that the real engine already has.
         stop=max(0.0, _sample_seconds(behaviour.stop) - _sample_seconds(ImageBehaviour().stop)),
-        exit_after=None if exit is None or command else _sample_seconds(exit.after),
+        exit_after=None if exit is None else _sample_seconds(exit.after),
         exit_code=0 if exit is None else exit.code,
         command=command,
         probe_hold=timeout / 2 if check.interval == CHECK_INTERVAL else 0.0,
@@ -69,10 +73,10 @@ def sample_lifecycle(
 
 
 def _sample_time_until_healthy(
-    config: ContainerConfig, behaviour: ImageBehaviour, listen: float | None, service: Service
+    config: ContainerConfig, behaviour: ImageBehaviour, startup: float | None, service: Service
 ) -> float | None:
     test, passes = (config.health or HealthCheck()).test, None
-    if service.runs_commands and test:
+    if test:
         passes = health_check_passes(Shell.of(config.task, config), test)
     if passes is False or isinstance(behaviour.healthy, NeverHealthy):
         return None
@@ -80,16 +84,12 @@ def _sample_time_until_healthy(
         return _sample_seconds(behaviour.healthy)
     # The image may have a check only for an `unhealthy` event, or for another service.
     is_extra = test == CHECK_TEST and not service.application.needs_for_health
-    return 0.0 if passes or is_extra else listen
+    return 0.0 if passes or is_extra else startup
 
 
 def _get_busybox_command(config: ContainerConfig) -> tuple[str, ...]:
-    """Return the command to run with busybox, if the simulator also supports that command."""
+    """Return a container's command as BusyBox runs it."""
     words = config.command + config.args
-    try:
-        list(islice(Shell.of(config.task, config).run(words), MAX_TRIAL_STEPS))
-    except UnknownCommand:
-        return ()
     program = posixpath.basename(words[0])
     return (BUSYBOX, "sh" if program == "bash" else program, *words[1:])
 

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
+from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, HealthCheck
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
@@ -269,7 +269,7 @@ def parse_task_labels(labels: Mapping[str, str]) -> ContainerConfig | None:
 
 
 def _merge_engine_settings(config: ContainerConfig, settings: Mapping[str, Any]) -> ContainerConfig:
-    """Return `config` with the command, environment and health check reported by the engine."""
+    """Return `config` with the command, input and health check that are reported by the engine."""
     entrypoint, check = settings.get("Entrypoint") or [], settings.get("Healthcheck") or {}
     health = HealthCheck(
         tuple(check.get("Test") or ()), check.get("Interval", 0), check.get("Timeout", 0)
@@ -280,6 +280,9 @@ def _merge_engine_settings(config: ContainerConfig, settings: Mapping[str, Any])
         args=tuple(settings.get("Cmd") or ()),
         env=tuple(settings.get("Env") or ()),
         health=health if health.test else None,
+        options=ContainerOptions(
+            tty=settings.get("Tty", False), open_stdin=settings.get("OpenStdin", False)
+        ),
     )
 
 

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
 from simswarm.swarm.base.engine import (
@@ -29,16 +30,16 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.machine.checks.refusal import Refusal, build_exec_error
-from simswarm.worlds.sim.machine.images import SHELLS, ImageBehaviour
+from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
+from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.machine.registry import Image, get_initial_image
-from simswarm.worlds.sim.machine.shell import Output, Process, strip_system_directory
+from simswarm.worlds.sim.machine.shell import Output, Process
 
 _ASSUMED_ENTRYPOINT = "/entrypoint"
 """The program that errors name if neither the service nor the image specifies one."""
 KILLED = 137
 LOST = 255
 """Exit codes: `KILLED` after SIGKILL, `LOST` if the container went down with its engine."""
-_PROGRAMS_WITHOUT_PORTS = ("cat", "ping", "sleep", "tail", "top")
 
 
 class EngineSink(Protocol):
@@ -161,7 +162,11 @@ class Container:
         self.is_oom_killed = False
         self.output: list[OutputLine] | None = None
         """The lines that its command has printed; None if the command isn't interpreted."""
-        self._is_sleeping = False
+
+    @cached_property
+    def forecast(self) -> Forecast:
+        """The container's expected life. Read it only once the container has started."""
+        return forecast_container(self.config, self.behaviour)
 
     @property
     def has_health_check(self) -> bool:
@@ -192,17 +197,6 @@ class Container:
         return self.listening and self.healthy is not False
 
     @property
-    def runs_no_server(self) -> bool:
-        """True if the command is known to open no port, such as `sleep 1000` or `ping HOST`."""
-        match strip_system_directory(self.config.command + self.config.args):
-            case [program, *_] if program in _PROGRAMS_WITHOUT_PORTS:
-                return True
-            case [program] if program in SHELLS:
-                return True
-            case _:
-                return self._is_sleeping
-
-    @property
     def missing_program_error(self) -> Refusal:
         """The runtime's error if the container's program doesn't exist."""
         words = self.config.command or self.config.args or (_ASSUMED_ENTRYPOINT,)
@@ -217,7 +211,7 @@ class Container:
 
         If the image's command is unknown, its entrypoint is assumed to accept the option.
         """
-        words = self.config.command + self.config.args
+        words = () if self.behaviour.is_observed else self.config.command + self.config.args
         if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
             return self.missing_program_error
         return None
@@ -274,7 +268,6 @@ class Container:
             StopIteration: The command has exited; the value is its exit code.
             UnknownCommand: The rest of the command can't be simulated.
         """
-        self._is_sleeping = False
         try:
             while isinstance(step := next(process), Output):
                 self.output = self.output or []
@@ -284,7 +277,6 @@ class Container:
             self.output = self.output or []
             raise
         self.output = self.output or []
-        self._is_sleeping = True
         return step
 
     def log(self) -> list[OutputLine]:

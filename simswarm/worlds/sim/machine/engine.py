@@ -69,7 +69,8 @@ from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.mounts import MISSING_BIND_SOURCE, create_volumes
 from simswarm.worlds.sim.machine.containers import KILLED, LOST, Container, EngineSink, Program
 from simswarm.worlds.sim.machine.health import HealthMonitor
-from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, NeverHealthy
+from simswarm.worlds.sim.machine.health_commands import is_request_to_server
+from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Exit, NeverHealthy
 from simswarm.worlds.sim.machine.logreaders import LogReaders
 from simswarm.worlds.sim.machine.memory import MachineMemory
 from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME, NodeImages
@@ -349,8 +350,7 @@ class Engine:
         else:
             yield self._draw_duration(start, f"{container.config.task}/start")
         if not container.ran:
-            interprets_command = self._images.interprets_command(container.config)
-            refusal = container.start_error if interprets_command else None
+            refusal = container.start_error
             if isinstance(start, CannotStart):
                 refusal = container.missing_program_error
             if refusal := next(find_refusals(START, container.config, self.machine), refusal):
@@ -411,15 +411,18 @@ class Engine:
         self.memory.add(container)
         self._readers.on_log_output(container)
         self._sink.record_engine_action("start", container.config, None)
-        config, listen = container.config, None
-        if container.behaviour.listen is not None:
-            listen = self._draw_duration(container.behaviour.listen, f"{config.task}/listen")
-            self._env.call_in(listen, self._on_container_listening, container)
-        if self._images.interprets_command(config):
+        config, behaviour, listen = container.config, container.behaviour, None
+        if behaviour.listen is not None:
+            listen = self._draw_duration(behaviour.listen, f"{config.task}/listen")
+            if (server_start := container.forecast.server_start) is not None:
+                listen += server_start
+                self._env.call_in(listen, self._on_container_listening, container)
+        self._schedule_container_exit(container, behaviour.exit)
+        if behaviour.is_observed:
+            self._schedule_container_exit(container, behaviour.get_default_exit(config))
+        else:
             process = Shell.of(container.id, config).run(config.command + config.args)
             self._resume_shell_process((container, process))
-        else:
-            self._schedule_container_exit(container)
         monitor = None
         if container.has_health_check:
             ready = self._time_until_ready(container, listen)
@@ -433,7 +436,8 @@ class Engine:
             )
             monitor.begin()
         if container.program is not None:
-            listens_at = None if listen is None else self._env.now + listen
+            is_server = container.forecast.is_server
+            listens_at = self._env.now + listen if is_server and listen is not None else None
             container.program.start(
                 partial(self._on_dependencies_checked, container, listens_at, monitor)
             )
@@ -441,14 +445,16 @@ class Engine:
     def _time_until_ready(self, container: Container, listen: Duration | None) -> Duration | None:
         """Return the time from a container's start until it passes a probe, or None if never."""
         config, healthy, passes = container.config, container.behaviour.healthy, None
-        if self._images.interprets_command(config) and config.health is not None:
+        if config.health is not None and not container.behaviour.is_observed:
             passes = health_check_passes(Shell.of(container.id, config), config.health.test)
         if passes is False or isinstance(healthy, NeverHealthy):
             return None
         if healthy is not None:
             return self._draw_duration(healthy, f"{config.task}/healthy")
-        # A health command that the shell interpreter supports never contacts the server.
-        return 0 if passes else listen
+        if passes:
+            return 0  # A command that the shell interprets never contacts the server.
+        lacks_server = not container.forecast.is_server and is_request_to_server(config.health)
+        return None if lacks_server else listen
 
     def _on_dependencies_checked(
         self,
@@ -476,9 +482,7 @@ class Engine:
             container.listening = listening
             self._sink.record_listening_state(container.config, listening=listening)
 
-    def _schedule_container_exit(self, container: Container) -> None:
-        """Schedule the container's exit, if its image is configured to exit after some time."""
-        exit = container.behaviour.get_exit_behaviour(container.config)
+    def _schedule_container_exit(self, container: Container, exit: Exit | None) -> None:
         if exit is not None:
             delay = self._draw_duration(exit.after, f"{container.config.task}/exit")
             self._env.call_in(delay, self._on_container_exit, (container, exit.code))
@@ -486,7 +490,7 @@ class Engine:
     def _resume_shell_process(self, running: tuple[Container, Process]) -> None:
         """Resume interpreting a container's command in the simulated shell.
 
-        If the shell doesn't support the command, the image's configured exit behaviour applies.
+        From the first program that the shell doesn't support, the image's behaviour applies.
         """
         container, process = running
         if not container.running:
@@ -498,7 +502,8 @@ class Engine:
         except StopIteration as end:
             self._env.call_in(LOOKUP_TIME, self._on_container_exit, (container, end.value))
         except UnknownCommand:
-            self._schedule_container_exit(container)
+            exit = container.behaviour.get_default_exit(container.config)
+            self._schedule_container_exit(container, exit)
         self._readers.on_log_output(container)
 
     def _on_health_changed(self, container: Container, healthy: bool) -> None:

@@ -19,13 +19,12 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.distributions import Distribution, Fixed
 from simswarm.worlds.sim.machine.known_images import find_known_image
-from simswarm.worlds.sim.machine.shell import strip_system_directory
+from simswarm.worlds.sim.machine.shell import is_bare_shell
 
 CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
 LISTEN = Fixed(2 * SECOND)
 """The assumed time from a container's start until it accepts connections."""
-SHELLS = ("ash", "bash", "sh")
 _SHELL_EXIT_TIME = Fixed(10 * MILLISECOND)
 """The assumed time that a shell takes to find that it has no input."""
 
@@ -99,20 +98,34 @@ class ImageBehaviour(Value, frozen=True):
     """The time after which a job's container exits with code 0. Used only if `exit` isn't set."""
     memory: MemoryUsage | None = None
     """The memory that each container uses, or None if it isn't declared."""
+    is_described: bool = False
+    """True if the scenario describes a running program, which replaces a well-known image's own."""
+    is_server: bool = False
+    """True if the scenario sets `listen`, which then applies whatever the command is."""
+    is_observed: bool = False
+    """True if it was measured on a real swarm, so that the command needn't be interpreted."""
 
-    def get_exit_behaviour(self, config: ContainerConfig) -> Exit | None:
-        """Return when and with which code a container exits, or None if it runs indefinitely."""
-        if self.exit is None and self.job is not None and config.is_job:
+    def get_default_exit(self, config: ContainerConfig) -> Exit | None:
+        """Return how an uninterpreted program ends; None if it doesn't, or if `exit` is set."""
+        if self.exit is not None:
+            return None
+        if self.job is not None and config.is_job:
             return Exit(self.job)
-        return self.exit
+        has_input = config.options.tty or config.options.open_stdin
+        if is_bare_shell(config.command + config.args) and not (has_input or self.is_described):
+            return Exit(_SHELL_EXIT_TIME)
+        return None
 
     def complete(self, config: ContainerConfig) -> ContainerConfig:
         """Fill in the image's `ENTRYPOINT` and `CMD`, unless the container sets an entrypoint."""
         if config.command == ("",):
             return replace(config, command=())
-        if config.command or not (self.entrypoint or self.command):
+        command = self.command
+        if not (self.entrypoint or command or self.is_described):
+            command = find_known_image(config.image).command
+        if config.command or not (self.entrypoint or command):
             return config
-        return replace(config, command=self.entrypoint, args=config.args or self.command)
+        return replace(config, command=self.entrypoint, args=config.args or command)
 
 
 class ObservedService(Value, frozen=True):
@@ -141,6 +154,9 @@ class ObservedService(Value, frozen=True):
             start=usual.start if isinstance(known.start, CannotStart) else known.start,
             healthy=None if isinstance(known.healthy, NeverHealthy) else known.healthy,
             exit=None if known.exit is None or known.exit.code else known.exit,
+            is_described=False,
+            is_server=False,
+            is_observed=False,
         )
 
 
@@ -149,10 +165,6 @@ class Images:
 
     def __init__(self, default: ImageBehaviour = ImageBehaviour()) -> None:  # noqa: B008 - frozen
         self._default = default
-        self.runs_commands = False
-        """True if containers run their commands, as far as `shell.py` can interpret them."""
-        self.shells_exit = False
-        """True if a container exits at once when its command is a shell without input."""
         self.services: dict[str, ObservedService] = {}
         """The observed behaviour of services copied from a real swarm, by service name."""
         self._behaviours: dict[str, ImageBehaviour] = {}
@@ -173,51 +185,22 @@ class Images:
         """Return an image's behaviour, treating references such as `a` and `a:latest` as equal."""
         return self._behaviours.get(find_matching_image_name(name, self._behaviours), self._default)
 
-    def get_service_behaviour(
-        self, service: str, image: str, program: tuple[str, ...]
-    ) -> ImageBehaviour:
-        """Return an image's behaviour, with defaults replaced by the service's observed values."""
-        behaviour, known = self.of(image), self.services.get(service)
+    def get_container_behaviour(self, config: ContainerConfig, image: str) -> ImageBehaviour:
+        """Return the behaviour of a container that runs the image version named `image`.
+
+        The values that were observed for the container's service replace the defaults.
+        """
+        behaviour, known = self.of(image), self.services.get(config.service)
         if known is None:
             return behaviour
-        own = known.behaviour if known.matches(image, program) else known.without_failures()
+        is_unchanged = known.matches(image, config.command + config.args)
+        own = known.behaviour if is_unchanged else known.without_failures()
         unset = (
             field
             for field in own.__struct_fields__
             if getattr(behaviour, field) == getattr(self._default, field)
         )
         return replace(behaviour, **{field: getattr(own, field) for field in unset})
-
-    def get_container_behaviour(self, config: ContainerConfig, image: str) -> ImageBehaviour:
-        """Return the behaviour of a container that runs the image version named `image`."""
-        behaviour = self.get_service_behaviour(config.service, image, config.command + config.args)
-        may_exit = self.shells_exit and behaviour.exit is None
-        if may_exit and _is_shell_without_input(behaviour.complete(config)):
-            return replace(behaviour, exit=Exit(_SHELL_EXIT_TIME))
-        return behaviour
-
-    def interprets_command(self, config: ContainerConfig) -> bool:
-        """Return True if a container's command is interpreted by the simulated shell.
-
-        This requires that `runs_commands` is set, and that no behaviour was observed for the
-        command on a real swarm.
-        """
-        known = self.services.get(config.service)
-        is_observed = known is not None and known.matches(
-            config.image, config.command + config.args
-        )
-        return self.runs_commands and not is_observed
-
-
-def _is_shell_without_input(config: ContainerConfig) -> bool:
-    if config.options.tty or config.options.open_stdin:
-        return False
-    command = config.command + config.args or find_known_image(config.image).command
-    match strip_system_directory(command):
-        case [program]:
-            return program in SHELLS
-        case _:
-            return False
 
 
 def find_matching_image_name(image: str, entries: Collection[str]) -> str:

@@ -84,6 +84,8 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """The programs or subcommands that start the server."""
     port: int | None = None
     """The default port for clients, if it identifies the program."""
+    ports: tuple[int, ...] = ()
+    """The verified, complete list of TCP ports on which the unconfigured image listens."""
     protocols: tuple[str, ...] = ()
     """The program's URL schemes and customary host names."""
     variable_prefix: str | None = None
@@ -168,7 +170,9 @@ def _find_similar_program(program: str) -> KnownImage:
 def _as_custom_build(entry: KnownImage) -> KnownImage:
     """Drop the facts that are false if a user has added an application to the image."""
     holds = None if entry.holds == "nothing" else entry.holds
-    return replace(entry, holds=holds, is_web_server=False, command=(), needs_manual_upgrade=False)
+    return replace(
+        entry, holds=holds, is_web_server=False, command=(), ports=(), needs_manual_upgrade=False
+    )
 
 
 def _parse_tag(image: str) -> str:

@@ -16,6 +16,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import sha256
 
+from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.errors import NotFound, Unavailable
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
@@ -102,9 +103,9 @@ class Registry:
         has_entry = any(is_same_image(name, entry) for entry in self.images.names)
         return get_initial_image(name) if has_entry else next(described, get_initial_image(name))
 
-    def get_image_behaviour(self, name: str) -> ImageBehaviour:
-        """Return the behaviour of the image that a name currently resolves to."""
-        return self.images.of(self.resolve_image(name).name)
+    def get_container_behaviour(self, config: ContainerConfig) -> ImageBehaviour:
+        """Return the behaviour of a container that is created from the registry's current image."""
+        return self.images.get_container_behaviour(config, self.resolve_image(config.image).name)
 
     def find(self, name: str) -> Image | None:
         """Return the image that pulling `name` would download, or None if the pull would fail."""

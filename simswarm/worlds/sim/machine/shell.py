@@ -3,7 +3,7 @@
 Nothing is executed. A process is a generator that yields its output and its pauses, and returns its
 exit code. It raises `UnknownCommand` where it meets a program or syntax that isn't simulated.
 
-Programs: `true false exit sleep echo cat ls hostname tty env test [ sh -c`.
+Programs: `true false exit sleep echo cat ls hostname tty env test [ sh -c`, `tail -f /dev/null`.
 Syntax: `; && ||`, `while`, quotes, variables, `$((i+1))`, `>&2`, `trap`, `sleep N & wait`.
 """
 
@@ -117,6 +117,8 @@ class Shell:
             case ["sleep", text]:
                 self._background = max(0, self._background - _parse_duration(text))
                 yield _parse_duration(text)
+            case ["tail", "-f", "/dev/null"]:
+                yield FOREVER
             case ["wait"]:
                 yield self._background
                 self._background = 0
@@ -367,6 +369,11 @@ def _parse_script(tokens: deque[str], end: str, depth: int) -> _Script:
 def strip_system_directory(words: Sequence[str]) -> list[str]:
     """Remove `/bin/` or `/usr/bin/` from the name of a command's program."""
     return [_SYSTEM_BIN_DIRECTORY.sub("", word) for word in words[:1]] + list(words[1:])
+
+
+def is_bare_shell(words: Sequence[str]) -> bool:
+    """Return True if a command starts a shell that reads its script from standard input."""
+    return strip_system_directory(words) in (["sh"], ["ash"], ["bash"])
 
 
 def lines_to_output(lines: Sequence[str]) -> Output:

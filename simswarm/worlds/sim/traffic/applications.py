@@ -13,7 +13,7 @@ from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.networks import Attachment
 from simswarm.worlds.sim.distributions import Distribution
-from simswarm.worlds.sim.traffic.routing import Address, Name
+from simswarm.worlds.sim.traffic.routing import Address, Name, PublishedPort
 
 Candidates: TypeAlias = tuple[Address | Name, ...]
 """The destinations for one backend, of which a proxy takes one at random in each poll."""
@@ -82,6 +82,14 @@ class Directory(Protocol):
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the network attachments of the task with the given id."""
+        ...
+
+    def find_target_port(self, service: str, task: str, published: PublishedPort) -> int | None:
+        """Return the port of a task's container to which a published port leads, if any."""
+        ...
+
+    def find_labelled_port(self, service: str) -> int | None:
+        """Return the port that a service's labels tell a proxy to use, if there is exactly one."""
         ...
 
     def writes_to_local_disk(self, service: str, task: str) -> bool:

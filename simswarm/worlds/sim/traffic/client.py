@@ -65,6 +65,7 @@ class SimulatedClient:
             pool=self.pool,
             size=self.size,
             upstream=request.upstream,
+            port=None if request.via in BY_PORT else request.port,
         )
         Exchange(self.servers, spec, self.entropy, report).start()
 

@@ -129,7 +129,7 @@ class ServerLookup(Protocol):
         """Return True if the route's IP address is assigned to a container on any node."""
         ...
 
-    def find_listening_server(self, to: Destination, path: Path) -> Responder:
+    def find_listening_server(self, request: RequestSpec, path: Path) -> Responder:
         """Return the server at the end of a path; raise `RequestFailed` if none accepts."""
         ...
 
@@ -228,6 +228,8 @@ class RequestSpec(NamedTuple):
     size: int = RESPONSE_SIZE
     upstream: str = ""
     """The name or selector to which a proxy forwards the request."""
+    port: int | None = None
+    """The container's port, if the caller names one and doesn't use a published port."""
     is_handshake_only: bool = False
     connect_timeout: Duration | None = None
     """The timeout for establishing the connection, or None if only `timeout` applies."""
@@ -479,7 +481,7 @@ class Exchange:
             yield timeout
         round_trip = path.draw_forward_delay() + path.draw_backward_delay()
         try:
-            server = self._servers.find_listening_server(self.spec.to, path)
+            server = self._servers.find_listening_server(self.spec, path)
         except RequestFailed as refusal:
             yield round_trip
             raise refusal

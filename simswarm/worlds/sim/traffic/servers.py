@@ -139,13 +139,13 @@ class Servers:
         """Return True if the route's IP address is assigned to a container on any node."""
         return any(key[1:] == (route.network, route.address) for key in self._by_address)
 
-    def find_listening_server(self, to: Destination, path: Path) -> Server:
+    def find_listening_server(self, request: RequestSpec, path: Path) -> Server:
         """Return the server at the end of a path.
 
         Raises:
             RequestFailed: none accepts the connection.
         """
-        route = path.route
+        route, to = path.route, request.to
         if not route.address:
             local = [server for server in self._by_service[to.name] if server.node == route.node]
             if not local:
@@ -161,7 +161,17 @@ class Servers:
             raise RequestFailed(
                 REFUSED, f"{server.task} {_explain_not_listening(server.container)}"
             )
+        if closed := self._find_closed_port(server, to, request.port):
+            own = ", ".join(map(str, server.container.forecast.ports))
+            raise RequestFailed(REFUSED, f"{server.task} listens on port {own}, not on {closed}")
         return server
+
+    def _find_closed_port(self, server: Server, to: Destination, port: int | None) -> int | None:
+        """Return the container port that a connection reaches, if the server doesn't use it."""
+        forecast, task = server.container.forecast, server.container.config.task
+        if forecast.ports and isinstance(to, PublishedPort):
+            port = self.directory.find_target_port(server.service, task, to)
+        return None if port is None or forecast.listens_on(port) else port
 
     def _is_intended_server(self, server: Server, to: Destination, path: Path) -> bool:
         """Return False if the address has been reassigned to a task of another service."""
@@ -201,7 +211,11 @@ class Servers:
         host, tables = self.world.hosts[node], self.get_forwarding_tables(node)
         if tables is None or host.paused or not port.number:
             return False
-        servers = self._by_service[port.name]
+        servers = [
+            server
+            for server in self._by_service[port.name]
+            if not self._find_closed_port(server, port, None)
+        ]
         if port.mode == "host":
             return any(server.node == node and server.container.listening for server in servers)
         has_server = any(server.container.is_serving for server in servers)
@@ -215,6 +229,8 @@ class Servers:
 def _explain_not_listening(container: Container) -> str:
     if container.behaviour.listen is None:
         return "never listens"
+    if not container.forecast.is_server:
+        return "runs no server"
     return "doesn't listen yet" if container.sigterm_at is None else "is stopping"
 
 
@@ -537,6 +553,9 @@ class Server:
         left = exchange.deadline - servers.world.now
         depth, pool = exchange.spec.depth + 1, self._connection_pool if call.is_persistent else None
         spec = RequestSpec(self.node, to, call.timeout or left, context, self.service, depth, pool)
+        if self._routes is not None:
+            callee = servers.get_service_name(to)
+            spec = spec._replace(port=servers.directory.find_labelled_port(callee))
         if untried > 1:
             spec = spec._replace(connect_timeout=left // untried)
         if self._routes is not None and (network := self._routes.find_foreign_network(to)):

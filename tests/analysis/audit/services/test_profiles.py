@@ -166,13 +166,6 @@ def test_nodes_that_are_chosen_in_the_run_are_refused(tmp_path):
         subject_of(tmp_path, {"app": {"image": "app:1"}}, events=[{"at": "0s", "drain": "leader"}])
 
 
-def test_the_missing_default_network_is_an_assumption(tmp_path):
-    services = {"app": {"image": "app:1", "ports": ["80:80"]}, "worker": {"image": "worker:1"}}
-    audit_input = subject_of(tmp_path, services)
-    assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
-    assert any(text.endswith("add `networks: [default]` to worker") for _, text in assumed)
-
-
 def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
     audit_input = subject_of(tmp_path, {"app": app})
