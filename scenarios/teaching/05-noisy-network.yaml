@@ -6,7 +6,7 @@ stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 10, nodes: {w1: {labels: {disk: ssd}}}}
 events:
   - {id: noise, at: 30s, link: {from: managers, to: all, loss: 5%, latency: 80ms, jitter: 60ms, reorder: 1%}, for: 3m}
-  - {id: deaf, at: 90s, link: {from: m2, to: leader, loss: 100%, oneway: true}, for: 20s}
+  - {id: deaf, at: 60s, link: {from: m2, to: leader, loss: 100%, oneway: true}, for: 20s}
   - {id: grow, at: 150s, scale: {web: 9}}
 expect:
   - {name: few elections, raft: {leader_changes: 2, during: noise}}
@@ -15,4 +15,5 @@ expect:
   - {name: web stays up, availability: {service: web, min: 60%, max_downtime: 0s, during: noise}}
 look_for: >-
   The underlying streams retransmit lost heartbeats, so packet loss turns into delay. With Swarm's long
-  timeouts, that causes no election. Compare `--set events.noise.link.loss=40%`.
+  timeouts, that causes no election. The one-way cut does: TCP stalls in both directions, so m2 misses the leader's
+  heartbeats, and its higher term deposes the leader when the cut ends. Compare `--set events.noise.link.loss=40%`.

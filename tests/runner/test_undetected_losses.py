@@ -32,6 +32,7 @@ def check(fault: str, rest: str = "", limit: str = ", within: 10s") -> tuple[str
         "pause: w2",
         "link: {from: w2, loss: 100%}",
         "link: {from: w2, loss: 100%, oneway: true}",
+        "link: {to: w2, loss: 100%, oneway: true}",
         "link: {from: w2, hold: true}",
         "crash: {target: w2, containers: run}",
     ],
@@ -57,7 +58,7 @@ def test_a_run_without_a_deadline_lasts_until_the_loss_is_noticed():
         "partition: [[m3]]",
         "partition: {groups: [[w2]], only: gossip}",
         "link: {from: w2, to: leader, loss: 100%}",
-        "link: {to: w2, loss: 100%, oneway: true}",
+        "link: {to: w2, hold: true, oneway: true}",
     ],
 )
 def test_a_fault_that_costs_no_task_leaves_the_swarm_converged(fault):

@@ -164,6 +164,7 @@ class Trial:
             decode_response=decode_kv_response,
             hashes=digest,
             record_steps=record_steps,
+            needs_acks=False,  # A member that can only send, or only receive, is harder for Raft.
         )
         self.world.mark_origin()
 

@@ -232,7 +232,9 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         table = []
         for target in sorted(self.hosts):
             condition = self._faults.condition(source, target)
-            fault = LinkFault(loss=MILLION) if condition.cut else condition.fault
+            # The transport holds back frames, not TCP's acknowledgements, so cut both directions.
+            is_stalled = condition.cut or self.is_cut(target, source)
+            fault = LinkFault(loss=MILLION) if is_stalled else condition.fault
             if fault != HEALTHY:
                 table.append((target, fault))
         return tuple(table)

@@ -179,7 +179,7 @@ class ClusterView:
         return self._world.has_network_faults
 
     def can_communicate(self, a: str, b: str) -> bool:
-        """Return True if no partition separates two nodes."""
+        """Return True if the control-plane link between two nodes is cut in neither direction."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
 
     def can_containers_communicate(self, a: str, b: str) -> bool:
@@ -225,9 +225,9 @@ class ClusterView:
         )
 
     def _delivers_messages(self, source: str, target: str) -> bool:
-        """Return True if this direction of a control-plane link is neither cut nor held."""
+        """Return True if a control-plane link isn't cut, and doesn't hold this direction back."""
         link = self._world.get_link_condition(source, target, "raft")
-        return not link.cut and not link.fault.hold
+        return self.can_communicate(source, target) and not link.fault.hold
 
     def find_undetected_losses(self, services: Iterable[ServiceFacts]) -> list[str]:
         """Return the lost nodes whose tasks of these services Swarm still counts as running.
@@ -244,7 +244,7 @@ class ClusterView:
         def sends_heartbeats(name: str) -> bool:
             if name in members:
                 return name in connected
-            # Any manager forwards a worker's heartbeats, which count even if the reply is lost.
+            # Any manager forwards a worker's heartbeats, which count even if the reply is held.
             return truth.is_up(name) and any(
                 self._delivers_messages(name, manager) for manager in connected
             )

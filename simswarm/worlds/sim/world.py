@@ -71,6 +71,7 @@ class World(BaseWorld[Host]):
         record_steps: tuple[int, int] | None = None,
         decode_response: ResponseDecoder = codec.decode,
         hashes: bool = True,
+        needs_acks: bool = True,
     ) -> None:
         """Create an empty world.
 
@@ -82,6 +83,7 @@ class World(BaseWorld[Host]):
             record_steps: The first and last step to describe in `recorded_steps`.
             decode_response: Decodes the replies to calls.
             hashes: If False, skip computing the execution digest, which saves time.
+            needs_acks: If False, a one-way cut doesn't stall the streams in the other direction.
         """
         self.seed = seed
         self.level = level
@@ -104,7 +106,7 @@ class World(BaseWorld[Host]):
         shared.calls = calls = Calls(env, decode_response)
         self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
         """External certificate authorities."""
-        shared.network = Network(env, entropy, self.profile)
+        shared.network = Network(env, entropy, self.profile, needs_acks=needs_acks)
         self.message_tap: MessageTap | None = None
         """Records messages at level full."""
         if level == "full":

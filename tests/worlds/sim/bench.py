@@ -60,9 +60,9 @@ class End:
 class Wires:
     """A network with a few ends, all up."""
 
-    def __init__(self, *names, profile=None, seed=1, zones=None):
+    def __init__(self, *names, profile=None, seed=1, zones=None, needs_acks=True):
         self.env = SimEnvironment()
-        self.network = Network(self.env, Entropy(seed), profile or perfect())
+        self.network = Network(self.env, Entropy(seed), profile or perfect(), needs_acks=needs_acks)
         self.ends = {}
         for name in names:
             end = self.ends[name] = End(self.env, name)

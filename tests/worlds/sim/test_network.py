@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Channel
+from simswarm.swarm.base.effects import DATAGRAMS, STREAM_QUEUE_LIMIT, Channel
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.distributions import Fixed, Uniform
@@ -179,8 +179,30 @@ def test_a_stream_that_broke_is_replaced_by_the_next_send():
     assert wires["b"].frames == [b"1"]
 
 
-def test_a_one_way_cut_leaves_the_other_direction():
+@pytest.mark.parametrize("channel", [channel for channel in Channel if channel not in DATAGRAMS])
+def test_a_one_way_cut_stalls_the_opposite_stream_until_it_is_healed(channel):
     wires = Wires("a", "b")
+    wires.network.faults.shape(["a"], ["b"], LinkFault(loss=1_000_000), oneway=True)
+    wires.send("b", "a", b"y", channel)
+    wires.run(SECOND // 2)
+    assert wires["a"].frames == []
+    wires.network.faults.heal_all()
+    wires.run(SECOND)
+    assert wires["a"].frames == [b"y"]
+
+
+@pytest.mark.parametrize("channel", list(DATAGRAMS))
+def test_datagrams_flow_against_a_one_way_cut(channel):
+    wires = Wires("a", "b")
+    wires.network.faults.shape(["a"], ["b"], LinkFault(loss=1_000_000), oneway=True)
+    wires.send("a", "b", b"x", channel)
+    wires.send("b", "a", b"y", channel)
+    wires.run(SECOND)
+    assert (wires["a"].frames, wires["b"].frames) == ([b"y"], [])
+
+
+def test_without_acknowledgements_a_one_way_cut_leaves_the_other_direction():
+    wires = Wires("a", "b", needs_acks=False)
     wires.network.faults.shape(["a"], ["b"], LinkFault(loss=1_000_000), oneway=True)
     wires.send("a", "b", b"x")
     wires.send("b", "a", b"y")

@@ -81,6 +81,8 @@ class Link:
         self.generation = 0
         """Datagrams that were sent in an earlier generation don't arrive."""
         self.cut = False
+        self.stalls_streams = False
+        """True if this direction is cut, or the one that must carry TCP's acknowledgements."""
         self._silent_since: Instant | None = None
         self.arp_resolved_at: Instant = 0
         """The time at which ARP resolves the target's address again after a long partition."""

@@ -46,7 +46,14 @@ def _get_link_kind(channel: Channel) -> LinkKind:
 class Network:
     """The simulated network between all nodes, with its ports, links and streams."""
 
-    def __init__(self, env: SimEnvironment, entropy: Entropy, profile: Profile) -> None:
+    def __init__(
+        self, env: SimEnvironment, entropy: Entropy, profile: Profile, *, needs_acks: bool = True
+    ) -> None:
+        """Create a network without nodes.
+
+        With `needs_acks`, a one-way cut stalls the streams in both directions, as it does in TCP.
+        """
+        self._needs_acks = needs_acks
         self._env = env
         self._entropy = entropy
         self._profile = profile
@@ -130,6 +137,9 @@ class Network:
                 link_profile, is_routed = profile.between_zones, True
         condition = self.faults.condition(link.source, link.target, link.kind)
         link.configure(link_profile, condition)
+        link.stalls_streams = link.cut or (
+            self._needs_acks and self.faults.condition(link.target, link.source, link.kind).cut
+        )
         self._has_been_slow |= link.is_slow
         is_silent = link.cut and not is_routed and self._is_all_traffic_blocked(link)
         link.set_silent(self._env.now, is_silent=is_silent)
@@ -181,12 +191,12 @@ class Network:
                     closing[flow.target.name, flow.channel] = flow.tail
         for stream in port.incoming.values():
             closing.setdefault((stream.source.name, stream.channel), 0)
-        return {
-            (name, channel): max(tail, self._env.now + link.delay())
-            for (name, channel), tail in closing.items()
-            if name != port.name
-            if not (link := self.link(port, self._ports[name], _get_link_kind(channel))).cut
-        }
+        arrivals = {}
+        for (name, channel), tail in closing.items():
+            link = self.link(port, self._ports[name], _get_link_kind(channel))
+            if name != port.name and not link.stalls_streams:
+                arrivals[name, channel] = max(tail, self._env.now + link.delay())
+        return arrivals
 
     def _on_connection_lost(self, lost: _ConnectionLost) -> None:
         """Notify a peer that its connection with a node was closed."""
@@ -195,7 +205,7 @@ class Network:
         if peer.incarnation != lost.incarnation or not peer.running:
             return
         if gone is not None:
-            if self.link(gone, peer, _get_link_kind(lost.channel)).cut:
+            if self.link(gone, peer, _get_link_kind(lost.channel)).stalls_streams:
                 return
             if peer.reported_gone.get((lost.name, lost.channel), 0) >= lost.since:
                 return  # A reset has already notified the peer.

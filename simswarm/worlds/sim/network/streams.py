@@ -12,6 +12,9 @@ connection to TCP, which keeps it for a quarter of an hour. A frame that is too 
 (an MTU black hole) blocks its stream in the same way. A link with `hold` is different: neither end
 sees an error, and all frames arrive late.
 
+A sender that gets no acknowledgements stops sending, so a cut in either direction stalls the
+streams in both. Datagrams still flow in the direction that isn't cut.
+
 A connection that isn't open yet has other timers. Its SYN is repeated after 1, 2, 3, 4, 5, 7 … s,
 until the channel's timeout. During a long cut on one LAN the kernel also forgets the target's
 address. It then asks for it each second (ARP), and sends the SYN after the reply.
@@ -33,8 +36,8 @@ Invariants:
 Source: RTO: RFC 6298 and Linux (TCP_RTO_MIN 200 ms, doubled up to 120 s). Timeouts: swarmkit's
 deadlines for the calls that each channel carries, because it never waits for TCP's own.
 Simplified: on an open path, opening a connection takes no time. Without an ARP reply, an attempt
-lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are not modelled, so a
-one-way cut doesn't affect the other direction (see `docs/model-card.md`).
+lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are never lost or
+delayed, except by a cut.
 Link faults are tracked in `faults.py`, and streams are opened in `network.py`.
 """
 
@@ -226,7 +229,7 @@ class Stream:
         if self.queued > STREAM_QUEUE_LIMIT:
             self._close_on_queue_overflow(frame)
             return
-        if self._held or self.link.cut:
+        if self._held or self.link.stalls_streams:
             self._hold_frame(frame)
         else:
             self._transmit_frame(frame)
@@ -277,7 +280,7 @@ class Stream:
     def _on_frame_arrival(self, frame: bytes) -> None:
         if self.broken:
             self._trace_dropped_frame(frame, "stream broke")
-        elif self.link.cut or self.target.incarnation != self.incarnation:
+        elif self.link.stalls_streams or self.target.incarnation != self.incarnation:
             self._on_undeliverable_frame(frame)
         elif not self._has_delivered:
             self._has_delivered = True
@@ -320,7 +323,7 @@ class Stream:
         target = self.target
         if self.source.incarnation != self._source_incarnation:
             self._trace_dropped_frame(frame, "sender crashed")  # It won't be retransmitted.
-        elif self.link.cut:
+        elif self.link.stalls_streams:
             self._requeue_frame(frame)
         elif not target.running and not target.powered:
             self._requeue_frame(frame)  # The host doesn't respond, so TCP keeps retransmitting.
@@ -380,7 +383,7 @@ class Stream:
             self._trace_dropped_frame(frame, "stream broke")
         elif self.source.incarnation != self._source_incarnation:
             self._trace_dropped_frame(frame, "sender crashed")
-        elif self.link.cut:
+        elif self.link.stalls_streams:
             self._requeue_frame(frame)
         else:
             self._transmit_frame(frame)
@@ -424,7 +427,8 @@ class Stream:
 
     def release(self) -> None:
         """Schedule buffered frames for the next TCP retransmission, if the target is reachable."""
-        if not self._held or self.link.cut or not (self.target.running or self.target.powered):
+        is_target_on = self.target.running or self.target.powered
+        if not self._held or self.link.stalls_streams or not is_target_on:
             return
         now = self._env.now
         if not self._is_connecting():
@@ -447,7 +451,7 @@ class Stream:
         return self.channel is Channel.CONTROL and not self._has_delivered
 
     def _on_retransmission(self, since: Instant) -> None:
-        if self.broken or not self._held or self._held_since != since or self.link.cut:
+        if self.broken or not self._held or self._held_since != since or self.link.stalls_streams:
             return
         waiting, self._held = self._held, deque()
         for frame in waiting:
@@ -492,8 +496,9 @@ class Stream:
 
     def _on_connection_closed(self, incarnation: int) -> None:
         """Notify the target that the connection was closed."""
-        if self.target.incarnation == incarnation and self.target.running and not self.link.cut:
-            self.target.receiver.on_stream_lost(self.source.name, self.channel)
+        target = self.target
+        if target.incarnation == incarnation and target.running and not self.link.stalls_streams:
+            target.receiver.on_stream_lost(self.source.name, self.channel)
 
     def on_frame_consumed(self) -> None:
         """Called when a frame has been read or dropped, which frees its slot in the queue."""
