@@ -8,6 +8,10 @@ Only tasks of the current iteration count, if they are complete or desired to co
 limits were changed are not checked: Swarm subtracts unsigned integers in that case, and may create
 one task too many.
 
+Before Engine 29.6, a change of a node can reject the tasks that have completed there. They all run
+again at once, and the same subtraction then starts the job's remaining tasks too (moby/moby#52652).
+`max_concurrent` is not checked for the rest of that iteration.
+
 A manager that becomes leader for the second time runs the job orchestrator twice (moby/moby#53632,
 #42742). Jobs are not checked from then on.
 
@@ -48,6 +52,8 @@ class JobsStayWithinLimits(HistoryInvariant):
         """
         super().__init__(history)
         self._most_wins = max_elections_won
+        self._rerun_iterations: dict[str, int] = {}
+        """By job id: the last iteration in which a completed task had to run again."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         grown_jobs: dict[str, None] = {}
@@ -56,6 +62,9 @@ class JobsStayWithinLimits(HistoryInvariant):
                 continue
             if _has_failed(task):
                 self._history.deadlines.schedule(self, task.id, TIME_LIMIT)
+                if old is not None and old.status.state == TaskState.COMPLETE:
+                    latest = self._rerun_iterations.get(task.service_id, 0)
+                    self._rerun_iterations[task.service_id] = max(latest, task.job_iteration)
             if (
                 old is None
                 and _counts_toward_completions(task)
@@ -106,6 +115,8 @@ class JobsStayWithinLimits(HistoryInvariant):
             return
         if len(tasks) > (limit := mode.total_completions):
             self.fail(f"job {name} has {len(tasks)} tasks but needs only {limit} completions")
+        if job.job is not None and self._rerun_iterations.get(job.id) == job.job.iteration:
+            return
         concurrent = sum(task.status.state != TaskState.COMPLETE for task in tasks)
         if concurrent > (limit := mode.max_concurrent):
             self.fail(f"job {name} runs {concurrent} tasks concurrently; expected at most {limit}")

@@ -175,7 +175,8 @@ class Quirk(Enum):
     )
     ENDED_TASKS_KEEP_RESERVATIONS = (
         "Before Engine 29.6, a task may be rejected because terminated tasks that weren't shut "
-        "down, such as those of a job, still count against its node's capacity.",
+        "down, such as those of a job, still count against its node's capacity. A job's completed "
+        "tasks can be rejected too, and then all run again at once.",
         "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 4e661c892",
     )
 
