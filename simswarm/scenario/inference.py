@@ -80,7 +80,8 @@ class InferenceResult:
         resolve = self.applications.get(service, Application()).resolve
         if resolve is None or not resolve.is_polling:
             return None
-        return Poller(self.services.by_name[service], resolve, self.services.socket_proxies)
+        services = self.services
+        return Poller(services.by_name[service], resolve, services.socket_proxies, services.engine)
 
 
 class _CallEvidence(NamedTuple):
@@ -287,15 +288,18 @@ class _ApplicationInferrer:
             for callee in self._services.resolve_from_caller(name, service)
         ]
         resolve, program = application.resolve, proxies.detect_proxy_program(service)
+        services = self._services
         routed = [
             *behind,
             *(callee for callee in called if proxies.find_routing_label(service, callee)),
         ]
-        if resolve is None and program == "traefik" and is_traefik_polling(service, routed):
-            resolve = Resolve()
-            self._update_application(service, "resolve", resolve)
+        if resolve is None and program == "traefik":
+            poller = Poller(service, Resolve(), services.socket_proxies, services.engine)
+            if is_traefik_polling(poller, routed):
+                resolve = poller.written
+                self._update_application(service, "resolve", resolve)
         if resolve is not None and resolve.is_polling:
-            poller = Poller(service, resolve, self._services.socket_proxies)
+            poller = Poller(service, resolve, services.socket_proxies, services.engine)
             if assumption := describe_inferred_polling(poller, routed):
                 self._assumptions.append(assumption)
         elif (

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Literal, NamedTuple
 
+from simswarm.docker.api.versions import get_default_api
 from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
@@ -18,9 +19,10 @@ from simswarm.scenario.traefik.backends import (
     Ignored,
     RoutedByName,
     classify_backend,
+    is_found_as_container,
     lacks_port_label,
 )
-from simswarm.scenario.traefik.settings import Provider, read_provider
+from simswarm.scenario.traefik.settings import FIXED_API, Provider, read_provider
 from simswarm.swarm.base.time import Duration, format_duration
 from simswarm.swarm.model.specs import ServiceSpec, needs_ingress
 from simswarm.swarm.node.networks import INGRESS
@@ -45,6 +47,8 @@ class Polling(NamedTuple):
     """False if Traefik has neither a socket nor an endpoint, and no `resolve` implies one."""
     is_network_written: bool = False
     """True if `network` comes from the scenario's `resolve`, not from Traefik's settings."""
+    api_refusal: str | None = None
+    """The reason why the engine refuses all of Traefik's API requests, if it does."""
 
     def lacks_prefix(self, label: str, services: Services) -> bool:
         """Return True if Traefik is given a network's name without the prefix of its stack.
@@ -92,6 +96,11 @@ class Polling(NamedTuple):
         backend = Discovered() if self.provider is None else classify_backend(self.provider, spec)
         if isinstance(backend, Discovered) and not self.reaches_docker:
             return Ignored("Traefik can't reach Docker, because it mounts no Docker socket")
+        if self.provider is not None and self.api_refusal is not None:
+            needs_api = isinstance(backend, Discovered) or is_found_as_container(
+                self.provider, spec
+            )
+            return Ignored(self.api_refusal) if needs_api else backend
         return backend
 
 
@@ -102,6 +111,8 @@ class Poller(NamedTuple):
     written: Resolve
     socket_proxies: Collection[str]
     """The lowercase DNS names of the services that mount their node's Docker socket."""
+    engine: str
+    """The swarm's version of Docker Engine."""
 
     def configure(self, spec: ServiceSpec) -> Polling:
         """Return the settings of the tasks that run one version of the service's spec."""
@@ -122,6 +133,7 @@ class Poller(NamedTuple):
             provider=provider,
             reaches_docker=not provider.lacks_socket or written != Resolve(),
             is_network_written=written.network is not None,
+            api_refusal=_explain_api_refusal(provider, self.engine),
         )
 
     def describe_missing_socket(self) -> str:
@@ -131,19 +143,29 @@ class Poller(NamedTuple):
         return f"'{self.service.name}' can't reach Docker: it mounts no Docker socket"
 
 
+def _explain_api_refusal(provider: Provider, engine: str) -> str | None:
+    api = get_default_api(engine)
+    if not provider.has_fixed_api or api.oldest <= FIXED_API:
+        return None
+    return f"Engine {api.release} refuses API 1.{FIXED_API}, which this version of Traefik uses"
+
+
 def list_task_networks(service: KnownService) -> list[str]:
     """Return the names of the networks on which a service's tasks have an address."""
     return [*service.names, *([INGRESS] if needs_ingress(service.spec.endpoint) else [])]
 
 
-def is_traefik_polling(traefik: KnownService, backends: Sequence[KnownService]) -> bool:
-    """Return True if Traefik's Swarm provider determines the route to any of the backends."""
+def is_traefik_polling(poller: Poller, backends: Sequence[KnownService]) -> bool:
+    """Return True if Traefik's polls determine the route to any of the backends."""
+    traefik = poller.service
     for version in traefik.versions:
-        provider = read_provider(version.task.container, traefik.configs)
+        polling = poller.configure(version)
+        provider = polling.provider
+        assert provider is not None, "Traefik always has provider settings"
         for backend in backends:
             if provider.swarm == "unknown" and not proxies.find_routing_label(traefik, backend):
                 continue
-            kinds = (classify_backend(provider, spec) for spec in backend.versions)
+            kinds = (polling.classify(spec) for spec in backend.versions)
             if not all(isinstance(kind, RoutedByName) for kind in kinds):
                 return True
     return False

@@ -27,6 +27,7 @@ from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
 from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec, list_tcp_ports
+from simswarm.swarm.model.versions import DEFAULT_ENGINE
 
 _NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
 """Networks on which Swarm resolves no names."""
@@ -102,6 +103,8 @@ class Services:
         self._by_alias: dict[str, list[KnownService]] = {}
         self.stack_networks: set[str] = set()
         """The networks whose real names would begin with the name of a stack that has none here."""
+        self.engine = DEFAULT_ENGINE if isinstance(scenario, Stack) else scenario.cluster.engine
+        """The version of Docker Engine that runs the services."""
         if isinstance(scenario, Stack):
             self._add_stack(scenario, None, 0)
             return

@@ -196,6 +196,51 @@ def test_traefik_needs_a_socket_or_an_endpoint(
     assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == (failures, codes)
 
 
+OLD = {"image": "traefik:v3.6.0"}
+ON_CONTAINER = {"labels": ["traefik.enable=true", PORT]}
+API_CASES = {
+    "2.10": ("29.3", V2 | {"image": "traefik:v2.10"}, None, True),
+    "2.11.30": ("29", V2 | {"image": "traefik:2.11.30"}, None, True),
+    "3.5": ("29.0", {"image": "traefik:v3.5"}, None, True),
+    "3.6.0": ("29", OLD, None, True),
+    "invisible settings": ("29", OLD | {"command": []}, None, True),
+    "endpoint": ("29", OLD | flags(f"{SWARM}.endpoint=tcp://m1:2375"), None, True),
+    "containers": ("29", OLD | {"command": ["--providers.docker"]}, ON_CONTAINER, True),
+    "Engine 28": ("28", OLD, None, False),
+    "2.11.31": ("29", V2 | {"image": "traefik:v2.11.31"}, None, False),
+    "2.11": ("29", V2, None, False),
+    "3.6.1": ("29", {"image": "traefik:v3.6.1"}, None, False),
+    "3": ("29", {}, None, False),
+    "latest": ("29", {"image": "traefik"}, None, False),
+    "file provider": ("29", OLD | {"command": ["--providers.file.directory=/routes"]}, {}, False),
+    "no sign of a provider": ("29", OLD | {"command": []}, {}, False),
+}
+
+
+@pytest.mark.parametrize(
+    ("engine", "proxy", "backend", "is_refused"), API_CASES.values(), ids=API_CASES
+)
+def test_engine_29_refuses_the_api_version_of_old_traefik(
+    engine: str,
+    proxy: dict[str, Any],
+    backend: dict[str, Any] | None,
+    is_refused: bool,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    backend = app("traefik.docker.network=front") if backend is None else backend
+    data = build(proxy, backend, applications={})
+    data["cluster"]["engine"] = engine
+    expected = ("all", "W242") if is_refused else ("none", "")
+    assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == expected
+
+
+def test_resolve_does_not_make_the_engine_accept_old_traefik() -> None:
+    data = build(OLD, app(NAMED))
+    data["cluster"]["engine"] = "29"
+    assert measure(load(data)) == "all"
+
+
 def test_a_run_warns_about_a_mistake_that_it_tolerates() -> None:
     proxy = flags(f"{SWARM}.endpoint=tcp://sokc:2375") | {"volumes": []}
     result = play(load(build(proxy, app(NAMED), applications={}))).result

@@ -136,7 +136,7 @@ def predict_networks(flags, env):
     proxy = {"image": "traefik:3", "command": flags, "environment": env, "networks": ["front"]}
     services = Services(load_data(build_scenario({"proxy": proxy, **BACKENDS})))
     known = services.by_name["proxy"]
-    polling = Poller(known, Resolve(), ()).configure(known.spec)
+    polling = Poller(known, Resolve(), (), services.engine).configure(known.spec)
     networks = {name: polling.list_networks(services.by_name[name], services) for name in BACKENDS}
     return {name: set(found) for name, found in networks.items() if found}
 

@@ -101,12 +101,13 @@ def list_traefik_mistakes(
         application = None if scenario is None else scenario.applications.get(service.name)
         written = (application and application.resolve) or Resolve()
         if written.is_polling:
-            poller = Poller(service, written, services.socket_proxies)
+            poller = Poller(service, written, services.socket_proxies, services.engine)
             polling = poller.configure(service.spec)
             if message := poller.describe_missing_socket():
                 yield TraefikMistake("W242", service, ("volumes",), message, SOCKET_HINT, service)
             # The backends' own mistakes are reported even if Traefik can't reach Docker.
-            instances.append(_Traefik(service, polling._replace(reaches_docker=True), stack_name))
+            working = polling._replace(reaches_docker=True, api_refusal=None)
+            instances.append(_Traefik(service, working, stack_name))
             yield from _check_endpoint(service, polling, written, services, scenario)
             yield from _check_traefik(service, polling, services, scenario)
     if not candidates:
@@ -140,6 +141,12 @@ def _check_traefik(
         message = f"this version of Traefik doesn't start with {provider.invalid_option}"
         hint = "Traefik 2 takes providers.docker.swarmMode, and Traefik 3 takes providers.swarm"
         yield TraefikMistake("W243", traefik, ("image",), message, hint, traefik)
+    # Settings that aren't visible enable a provider for Docker if a service has labels for it.
+    has_backends = any(proxies.find_routing_label(traefik, service) for service in services)
+    uses_api = provider.swarm == "enabled" or (provider.swarm == "unknown" and has_backends)
+    if polling.api_refusal is not None and (uses_api or provider.reads_containers):
+        hint = "use Traefik 2.11.31, or 3.6.1 or later"
+        yield TraefikMistake("W242", traefik, ("image",), polling.api_refusal, hint, traefik)
     if provider.swarm == "disabled" or polling.asks != "socket":
         return
     owners = [traefik]

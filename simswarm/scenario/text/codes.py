@@ -143,7 +143,8 @@ EXPLANATIONS: dict[str, str] = {
     "W241": "Traefik can't reach the service on the network that is named, or on any network. The "
     "name must be the one that `docker network ls` shows, with the stack's prefix.",
     "W242": "Traefik needs a manager's Docker API to list services. On a worker's socket, without "
-    "a socket, or with an endpoint that doesn't exist, it has no routes.",
+    "a socket, with an endpoint that doesn't exist, or in a version that is too old for the "
+    "engine, it has no routes.",
     "W243": "Traefik creates no route from these labels. Its Swarm provider reads only the labels "
     "under `deploy`, and needs a label with the service's port.",
     "W250": "Two servers can use one data directory at the same time: during a start-first "

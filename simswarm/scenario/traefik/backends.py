@@ -110,7 +110,7 @@ def classify_backend(provider: Provider, spec: ServiceSpec) -> Backend:
     on_container = select_traefik_labels(spec.task.container.labels)
     if provider.invalid_option:
         return Ignored(f"this version of Traefik doesn't start with {provider.invalid_option}")
-    if on_container and provider.reads_containers and not (labels and provider.swarm == "enabled"):
+    if is_found_as_container(provider, spec):
         return RoutedByName()
     if provider.has_other_providers and not on_container and not _asks_for_route(labels):
         return RoutedByName()
@@ -122,6 +122,13 @@ def classify_backend(provider: Provider, spec: ServiceSpec) -> Backend:
     if provider.swarm == "enabled" and on_container and not labels:
         return Ignored("its labels are on the container", "move the labels to deploy.labels")
     return _find_exclusion(provider, spec, labels) or _read_provider_labels(provider, spec, labels)
+
+
+def is_found_as_container(provider: Provider, spec: ServiceSpec) -> bool:
+    """Return True if a service's route comes from the provider for plain containers."""
+    is_found_in_swarm = provider.swarm == "enabled" and select_traefik_labels(spec.labels)
+    has_labels = bool(select_traefik_labels(spec.task.container.labels))
+    return has_labels and provider.reads_containers and not is_found_in_swarm
 
 
 def _asks_for_route(labels: dict[str, str]) -> bool:

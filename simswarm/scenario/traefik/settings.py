@@ -29,6 +29,8 @@ _DEFAULT_FILES = tuple(
 _DEFAULT_ENDPOINT = "unix:///var/run/docker.sock"
 _VERSION_TAG = re.compile(r":v?([0-9]{1,3}(?:\.[0-9]{1,3}){0,2})(?:[-@]|$)")
 _FIRST_WITH_SWARM_LABELS = (3, 2, 2)
+FIXED_API = 24
+"""The minor version of the Docker API that old releases always request. Source: traefik#12253."""
 _OTHER_PROVIDER = re.compile(r"providers\.(?!docker|swarm|providersthrottle)")
 
 Options = Mapping[str, str]
@@ -59,6 +61,8 @@ class Provider(Value, frozen=True):
     """True if routes can also come from a file or a key-value store."""
     invalid_option: str = ""
     """An option of another major version, with which Traefik refuses to start."""
+    has_fixed_api: bool = False
+    """True if this release requests `FIXED_API` instead of negotiating a version with Docker."""
     name: str = "swarm"
     """The Swarm provider's name in references such as `auth@swarm`; `docker` in Traefik 2."""
     entry_points: tuple[str, ...] = ()
@@ -102,6 +106,7 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
     own = {key.removeprefix(prefix): options[key] for key in options if key.startswith(prefix)}
     # A tag such as `3.2` stands for the latest release that begins with these numbers.
     is_old = is_swarm_mode or version < _FIRST_WITH_SWARM_LABELS[: len(version)]
+    first_to_negotiate = (3, 6, 1) if version >= (3,) else (2, 11, 31)
     host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", own.get("endpoint", ""))
     entry_points = {key.split(".")[1] for key in options if key.startswith("entrypoints.")}
     return Provider(
@@ -117,6 +122,7 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
         reads_containers=has_docker and not is_swarm_mode,
         has_other_providers=has_others,
         invalid_option=_find_invalid_option(options, version),
+        has_fixed_api=version < first_to_negotiate[: len(version)],
         name="docker" if is_swarm_mode else "swarm",
         entry_points=tuple(sorted(entry_points)),
         has_version_3_rules=has_swarm and options.get("core.defaultrulesyntax") != "v2",
