@@ -257,8 +257,8 @@ NOT_MODELLED = (
 
 
 GOSSIP_OF_28 = (
-    "gossip is modelled on Docker Engine 28: DNS records and requests can be lost "
-    "because of bugs that are fixed in Engine 29"
+    "gossip is modelled on Docker Engine 28; Engine 29 has fixed some of its bugs and has others, "
+    "so it can lose fewer or more DNS records and requests than this run"
 )
 
 
