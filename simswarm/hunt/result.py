@@ -169,6 +169,7 @@ def _build_result(
             "leader": leader if leader and nodes[leader]["up"] else None,
             "term": changes[-1]["term"] if changes else 0,
             "members": list(outcome.members),
+            "managers": {name: progress._asdict() for name, progress in outcome.members.items()},
             "leader_changes": changes,
         },
         "hunt": {

@@ -15,6 +15,7 @@ KEYED_BY_NAME = (
     "marks",
     "nodes",
     "nodes.NAME.labels",
+    "raft.managers",
     "services",
     "traffic[].errors",
     "traffic[].answered_by",

@@ -379,7 +379,7 @@ def test_the_result_has_every_field_of_its_contract():
     web = result["services"]["web"]
     assert set(web) >= SERVICE
     assert all(set(entry) == TASK for entry in web["tasks"])
-    assert set(result["raft"]) == {"leader", "term", "members", "leader_changes"}
+    assert set(result["raft"]) == {"leader", "term", "members", "managers", "leader_changes"}
     assert result["raft"]["leader_changes"][0]["leader"] == "m1"
     running = [entry for entry in web["tasks"] if entry["state"] == "running"]
     assert len(running) == web["running"] == 12

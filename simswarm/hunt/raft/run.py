@@ -53,7 +53,7 @@ from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.messages import Membership
 from simswarm.worlds.sim.digest import Checkpoint, StepRecord
 from simswarm.worlds.sim.distributions import Quantiles
-from simswarm.worlds.sim.driver import Boot
+from simswarm.worlds.sim.driver import Boot, RaftProgress
 from simswarm.worlds.sim.network.profiles import LinkProfile, Profile, lan, perfect
 from simswarm.worlds.sim.recorder import Level
 from simswarm.worlds.sim.world import World
@@ -96,8 +96,8 @@ class Outcome:
     """The client operation that exposes a linearizability violation, if there is one."""
     checked: dict[str, int] = field(default_factory=dict)
     """The number of times that each invariant was checked."""
-    members: tuple[str, ...] = ()
-    """The names of the members in the last applied configuration."""
+    members: dict[str, RaftProgress] = field(default_factory=dict)
+    """The members of the last applied configuration, with their final terms and commit indexes."""
     checkpoints: tuple[Checkpoint, ...] = ()
     recorded_steps: tuple[StepRecord, ...] = ()
     """Descriptions of the steps that were requested."""
@@ -279,12 +279,13 @@ class _BuiltinRaftTrial(Trial):
         outcome = super().run_plan(keep_trace=keep_trace)
         checked = self.oracles.checked if isinstance(self.oracles, Oracles) else {}
         _, config = self.oracles.reference.configs[-1]
+        names = [f"m{id}" for id in sorted(members.member_ids(config))]
         if outcome.verdict == NOT_RECOVERABLE:
             outcome = replace(outcome, message=self._explain_missing_quorum())
         return replace(
             outcome,
             checked=checked | self.clients.checks.counts | self._recovery_checks.counts,
-            members=tuple(f"m{id}" for id in sorted(members.member_ids(config))),
+            members={name: self.world.host(name).raft_progress for name in names},
             checkpoints=tuple(self.world.checkpoints),
             recorded_steps=tuple(self.world.recorded_steps),
         )

@@ -211,6 +211,7 @@ def serialize_state(view: ClusterView) -> Json:
             "leader": view.truth.leader or None,
             "term": view.truth.term,
             "members": list(view.members),
+            "managers": {name: progress._asdict() for name, progress in view.raft_progress.items()},
             "leader_changes": serialize_leader_changes(view.truth),
         },
     }

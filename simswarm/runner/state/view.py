@@ -24,7 +24,7 @@ from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, RaftProgress
 from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
@@ -197,6 +197,12 @@ class ClusterView:
         if not group:
             return self._first_managers
         return tuple(group[raft_id] for raft_id in sorted(group))
+
+    @property
+    def raft_progress(self) -> dict[str, RaftProgress]:
+        """The term and commit index of each member; empty in a live run."""
+        hosts = map(self._world.hosts.get, self.members)
+        return {host.name: host.raft_progress for host in hosts if isinstance(host, Host)}
 
     def count_running_containers(self, service: ServiceFacts) -> int:
         """Count a service's healthy containers, excluding those that the leader cannot control.

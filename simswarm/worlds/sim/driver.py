@@ -57,7 +57,9 @@ from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.versions import get_version_rules
+from simswarm.swarm.node.node import Node
 from simswarm.swarm.pki.verify import verify_peer
+from simswarm.swarm.raftmember.consensus import Consensus
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest, StepRecord
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
@@ -137,6 +139,13 @@ class WorldServices:
         self.https_servers: HTTPSServers
 
 
+class RaftProgress(NamedTuple):
+    """The current term and the commit index of one Raft member."""
+
+    term: int = 0
+    commit: int = 0
+
+
 class _UnreadFrame(NamedTuple):
     """A frame that has arrived but wasn't read yet."""
 
@@ -185,6 +194,7 @@ class Host:
         self.subnet_history: list[tuple[str, ...]] = [()]
         """The subnets of the engine's node-local networks, initially and after each change."""
         self.node: SteppedNode | None = None
+        self._progress_at_crash = RaftProgress()
         self.boot_number = 0
         """Number of boots so far; also identifies the current one."""
         self.paused = False
@@ -207,6 +217,21 @@ class Host:
     def up(self) -> bool:
         """True if the node is running or paused."""
         return self.node is not None
+
+    @property
+    def consensus(self) -> Consensus | None:
+        """The running Raft member of a manager or of a standalone Raft test node, if any."""
+        node = self.node
+        owner = node.manager.replica if isinstance(node, Node) and node.manager else node
+        member = getattr(owner, "consensus", None)
+        return member if isinstance(member, Consensus) else None
+
+    @property
+    def raft_progress(self) -> RaftProgress:
+        """The progress of the running Raft member, or else its progress when it last crashed."""
+        if (member := self.consensus) is None:
+            return self._progress_at_crash
+        return RaftProgress(member.raw.raft.term, member.raw.raft.log.committed)
 
     # ── lifecycle ────────────────────────────────────────────────────────────────────────────
 
@@ -239,6 +264,7 @@ class Host:
         """
         assert self.node is not None, "can't crash a node that is already down"
         shared = self._shared
+        self._progress_at_crash = self.raft_progress
         self.node = None
         self._timers.drop()
         self._barrier = WriteBarrier()

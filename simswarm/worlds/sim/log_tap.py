@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.node.node import Node
 from simswarm.swarm.raftmember.consensus import Consensus
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.recorder import Recorder
@@ -49,7 +48,7 @@ class LogTap:
         """Ignore records."""
 
     def _record_changes(self, host: Host, cause: str) -> None:
-        member = _get_raft_member(host.node)
+        member = host.consensus
         if member is None:
             return
         recorded = self._logs.get(host.name)
@@ -86,10 +85,3 @@ class LogTap:
             ("input", cause),
         )
         self._recorder.record(host.name, "raft.log", fields)
-
-
-def _get_raft_member(node: object) -> Consensus | None:
-    """Return the Raft state machine of a manager node or of a standalone Raft test node."""
-    owner = node.manager.replica if isinstance(node, Node) and node.manager else node
-    member = getattr(owner, "consensus", None)
-    return member if isinstance(member, Consensus) else None
