@@ -417,9 +417,10 @@ class SwarmMachine(RuleBasedStateMachine):
                 for name in forgotten:
                     self.do(update={"service": name, "force": True}, may_fail=True)
                 self._wait_for_convergence()
+            # A violation is the likely cause if the swarm doesn't converge, so report it first.
+            self.invariants_of_the_swarm_hold()
             if self._not_converged:
                 raise CheckFailed(f"within {self.settle} {since}: {self._not_converged}")
-            self.invariants_of_the_swarm_hold()
 
     def _wait_for_convergence(self) -> bool:
         since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)

@@ -9,6 +9,7 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 
 import simswarm
+from simswarm.hunt.mutants import planted
 from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.manager.orchestrator import replicated
 from simswarm.swarm.raft import quorum
@@ -101,6 +102,17 @@ def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
     broken = {one.name for one in simswarm.run(text).invariants if one.violations}
     assert str(error).split(":", 1)[0] in broken
     assert len(events(text)) <= 2
+
+
+def test_a_violation_is_reported_before_the_lack_of_convergence_that_it_causes():
+    with planted("E22"):
+        machine = Small()
+        machine.swarm = RecordedCluster(machine.managers, machine.workers, seed=0)
+        machine.do(partition=[["m2"]])
+        machine.do(docker="service create --name web app:1")
+        machine.advance("60s")
+        with pytest.raises(AssertionError, match=r"^leader completeness"):
+            machine.teardown()
 
 
 @pytest.mark.slow
