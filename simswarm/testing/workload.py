@@ -128,8 +128,12 @@ def _list_changed_services(event: EventData) -> tuple[str, ...]:
 
 
 def generated_services(maximum: int) -> st.SearchStrategy[dict[str, Any]]:
-    """Return a Hypothesis strategy for a dictionary of up to `maximum` services, keyed by name."""
-    return st.lists(_draw_service(), max_size=maximum).map(_assign_service_names)
+    """Return a Hypothesis strategy for a dictionary of 1 to `maximum` services, keyed by name.
+
+    The dictionary is empty only if `maximum` is 0.
+    """
+    services = st.lists(_draw_service(), min_size=min(1, maximum), max_size=maximum)
+    return services.map(_assign_service_names)
 
 
 def _assign_service_names(services: Sequence[Mapping[str, Any]]) -> dict[str, Any]:

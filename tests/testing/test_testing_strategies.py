@@ -60,7 +60,7 @@ def test_without_a_minimum_the_simplest_scenario_has_no_events():
     smallest = find(scenarios(managers=[3, 5], min_events=0), lambda _: True, settings=QUIET)
     assert smallest.events == []
     assert smallest.parts["cluster"] == {"managers": 3, "workers": 2}
-    assert "stack" not in smallest.parts
+    assert list(smallest.parts["stack"]["services"]) == ["s1"]
 
 
 @pytest.mark.slow
@@ -111,7 +111,7 @@ def test_a_failure_among_all_kinds_shrinks_to_its_cause():
     assert smallest.events == [
         {"at": "0s", "disk": {"target": "m1", "full": True}, "for": "2s", "may_fail": True}
     ]
-    assert "stack" not in smallest.parts
+    assert len(smallest.parts["stack"]["services"]) == 1
 
 
 @given(faults(["m1", "m2", "m3"], [faults.disk_loss]))
@@ -239,6 +239,12 @@ def test_a_failed_expectation_is_described():
 def test_every_example_has_a_fault_by_default(scenario, events):
     for drawn in (scenario.events, events):
         assert any(action in event for event in drawn for action in FAULT_ACTIONS)
+
+
+@given(scenarios(settle=None))
+@settings(UNSHRUNK, max_examples=10)
+def test_every_example_has_a_service_by_default(scenario):
+    assert scenario.parts["stack"]["services"]
 
 
 @given(faults(["m1", "w1"], [faults.operate, faults.isolate], min_events=3, max_events=3))
