@@ -92,6 +92,11 @@ class Finding(Value, frozen=True):
 
 def write(finding: Finding) -> str:
     """Serialize a finding as the text of a scenario file."""
+    return format_scenario_data(build_scenario_data(finding))
+
+
+def build_scenario_data(finding: Finding) -> dict[str, Any]:
+    """Return the content of a finding's scenario file as a dictionary."""
     plan = finding.plan
     data: dict[str, Any] = {"simswarm": 1, "name": finding.name}
     if finding.title:
@@ -100,7 +105,7 @@ def write(finding: Finding) -> str:
     hunt = {name: value for name in ("violated", "mutant") if (value := getattr(finding, name))}
     if plan.faults:
         data["events"] = [_build_event(fault, plan) for fault in plan.faults]
-    return format_scenario_data(data | {HUNT: hunt | _build_hunt_section(plan)})
+    return data | {HUNT: hunt | _build_hunt_section(plan)}
 
 
 def format_fault(fault: Fault, plan: Plan) -> str:

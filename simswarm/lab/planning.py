@@ -77,11 +77,7 @@ class PlanOptions(NamedTuple):
 
 def generate_plan_for_seed(seed: int, options: PlanOptions) -> Plan:
     """Generate a fault plan deterministically from a random seed."""
-    return apply_options(_draw_plan(seed, options), options)
-
-
-def apply_options(plan: Plan, options: PlanOptions) -> Plan:
-    """Restrict a fault plan to the user's fault model and client workload settings."""
+    plan = _draw_plan(seed, options)
     if options.clients.commands:
         plan = _extend_workload(plan, options.clients.commands, options)
     return options.assumes.restrict(options.clients.restrict(plan))

@@ -1,28 +1,19 @@
-"""Hypothesis strategies that generate fault plans for property-based tests."""
+"""A Hypothesis strategy that generates fault plans for property-based tests."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from functools import partial
 
 from simswarm.extras import needed_by
-from simswarm.hunt.raft.draw import draw_plan
-from simswarm.hunt.raft.plan import Campaign, Plan
+from simswarm.hunt.raft.draw import MAX_SEED
+from simswarm.hunt.raft.plan import Plan
 from simswarm.lab.arguments import parse_cluster_sizes, require_type
 from simswarm.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
-from simswarm.lab.planning import PlanOptions, apply_options, fit
+from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 
 with needed_by("simswarm.lab.plans"):
     from hypothesis import strategies as st
-
-MAX_DRAWS = 4
-"""Attempts to draw a plan with a fault. A filter would fail for options that allow no fault."""
-
-
-@st.composite
-def hunt_plans(draw: Callable[..., int], profile: str = "swarm") -> Plan:
-    """Return a hypothesis strategy for the plans that `simswarm hunt` generates."""
-    return draw_plan(lambda low, high: draw(st.integers(low, high)), profile)
 
 
 def plans(
@@ -35,6 +26,9 @@ def plans(
     clients: Clients | None = None,
 ) -> st.SearchStrategy[Plan]:
     """Return a Hypothesis strategy that generates plans, as in `@given(lab.plans(members=3))`.
+
+    Hypothesis draws only a seed, and the plan is the one that `hunt` generates from it. Use
+    `shrink` to minimize a failing plan.
 
     Args:
         members: The cluster size.
@@ -60,13 +54,4 @@ def plans(
         with_defaults(assumes, Assumes()),
         with_defaults(clients, Clients()),
     )
-    return _plans_with_faults(profile, options)
-
-
-@st.composite
-def _plans_with_faults(draw: st.DrawFn, profile: str, options: PlanOptions) -> Plan:
-    for _ in range(MAX_DRAWS):
-        plan = apply_options(fit(draw(hunt_plans(profile)), options), options)
-        if any(not isinstance(fault, Campaign) for fault in plan.faults):
-            break
-    return plan
+    return st.integers(0, MAX_SEED).map(partial(generate_plan_for_seed, options=options))

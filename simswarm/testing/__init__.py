@@ -1,12 +1,12 @@
 """Tools for testing with simulated swarms: a pytest plugin, and property-based testing support.
 
-    from simswarm.testing import scenarios, simulate, faults, SwarmMachine
+    from simswarm.testing import raft_runs, scenarios, simulate, faults, SwarmMachine
 
 Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 
 Reading order: `plugin` (the fixtures), `recorded` (a swarm that a test controls, saved as a
-scenario), `failures` (the report of a failed test), `drawn_faults`, `strategies` and `machine`
-(hypothesis). `docker_swarm` is a swarm behind the Engine API.
+scenario), `failures` (the report of a failed test), `drawn_faults`, `strategies`, `raft_examples`
+and `machine` (hypothesis). `docker_swarm` is a swarm behind the Engine API.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from simswarm.testing.drawn_faults import faults as faults
     from simswarm.testing.machine import SwarmMachine as SwarmMachine
     from simswarm.testing.profile import SETTINGS as SETTINGS
+    from simswarm.testing.raft_examples import raft_runs as raft_runs
     from simswarm.testing.recorded import RecordedCluster as RecordedCluster
     from simswarm.testing.strategies import scenarios as scenarios
     from simswarm.testing.strategies import simulate as simulate
@@ -30,12 +31,13 @@ _MODULES = {
     "RecordedCluster": "simswarm.testing.recorded",
     "SwarmMachine": "simswarm.testing.machine",
     "faults": "simswarm.testing.drawn_faults",
+    "raft_runs": "simswarm.testing.raft_examples",
     "scenarios": "simswarm.testing.strategies",
     "simulate": "simswarm.testing.strategies",
 }
 
 
-_HYPOTHESIS_NAMES = ("SETTINGS", "SwarmMachine", "faults", "scenarios", "simulate")
+_HYPOTHESIS_NAMES = ("SETTINGS", "SwarmMachine", "faults", "raft_runs", "scenarios", "simulate")
 _SERVE_NAMES = ("DockerSwarm", "SimulationControlError")
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from simswarm.files.problems import did_you_mean
 from simswarm.scenario.model.cluster import Cluster
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
 _SCENARIO_KEYS = ("seed", "stack", "env", "images", "begin")
 """The top-level scenario settings. All other settings belong under `cluster`."""
@@ -21,6 +21,14 @@ def convert_stack_argument(
 ) -> str | Mapping[str, Any] | None:
     """Convert a stack argument to a value for a scenario's `stack` key."""
     return str(stack) if isinstance(stack, Path) else stack
+
+
+def list_sizes(name: str, sizes: int | Sequence[int]) -> tuple[int, ...]:
+    """Return a number of nodes, or a list of them, as a tuple; raise `InvalidSpec` otherwise."""
+    listed = tuple(sizes) if isinstance(sizes, Iterable) else (sizes,)
+    if not listed or not all(isinstance(size, int) for size in listed):
+        raise InvalidSpec(f"{name}: expected a number or a list of numbers, found {sizes!r}")
+    return listed
 
 
 def settings_to_overrides(settings: Mapping[str, Any]) -> dict[str, Any]:
@@ -42,7 +50,7 @@ def reject_mutant_argument(keys: Collection[str], place: str) -> None:
     """
     for key in ("mutant", "x_mutant", "x-mutant"):
         if key in keys:
-            hint = "only a scenario can plant a bug: pass one with 'x-mutant' to simulate()"
+            hint = "use raft_runs(mutant=…), or pass a scenario with 'x-mutant' to simulate()"
             raise ScenarioError(f"{place}: error[E101]: unknown key '{key}'; {hint}")
 
 

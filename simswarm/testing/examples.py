@@ -19,6 +19,11 @@ def get_running_example() -> object | None:
     return current_build_context().data if currently_in_test_context() else None
 
 
+def is_searching() -> bool:
+    """Return True in a Hypothesis test, except in the final run of the example that it reports."""
+    return currently_in_test_context() and not current_build_context().is_final
+
+
 def get_example_encoder() -> Callable[[], str] | None:
     """Return a function that encodes the running Hypothesis example, or None outside Hypothesis.
 

@@ -30,7 +30,6 @@ from simswarm.hunt.raft.plan import (
     Slow,
 )
 from simswarm.hunt.raft.run import play
-from simswarm.lab.strategies import hunt_plans
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
@@ -55,7 +54,10 @@ def canonical(fault):
 
 @pytest.mark.slow
 @settings(max_examples=80)
-@given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans), st.text(max_size=20))
+@given(
+    st.builds(generate_plan, st.integers(0), st.sampled_from(sorted(PROFILES))),
+    st.text(max_size=20),
+)
 def test_a_written_plan_reads_back_unchanged(plan, title):
     finding = Finding(plan, "log matching", "R06", "a-name", title.strip() and f"on {title}")
     faults = tuple(map(canonical, plan.faults))

@@ -7,16 +7,17 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simswarm.hunt.raft.draw import PROFILES, generate_plan
-from simswarm.hunt.raft.plan import Crash, CrashOnEvent, Link, Partition, Plan
-from simswarm.lab.strategies import hunt_plans
+from simswarm.hunt.raft.plan import MAX_MEMBERS, Crash, CrashOnEvent, Link, Partition, Plan
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 
 
 @settings(max_examples=60, deadline=None)
-@given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans))
-def test_every_plan_drawn_is_valid(plan):
+@given(st.integers(0), st.sampled_from(sorted(PROFILES)), st.none() | st.integers(1, MAX_MEMBERS))
+def test_every_plan_drawn_is_valid(seed, profile, members):
+    plan = generate_plan(seed, profile, members=members)
     plan.validate()
+    assert members in (None, plan.members)
 
 
 def test_a_seed_gives_the_same_plan_in_every_generator():

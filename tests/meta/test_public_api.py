@@ -36,6 +36,7 @@ ENTRY_POINTS = (
     "simswarm.Cluster",
     "simswarm.check.history.check",
     "simswarm.lab.hunt",
+    "simswarm.testing.raft_runs",
     "simswarm.testing.scenarios",
     "simswarm.testing.simulate",
 )

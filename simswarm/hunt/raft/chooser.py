@@ -1,8 +1,5 @@
 """Chooses random targets, start times and durations for the faults of a Raft fuzzing run.
 
-The lowest random value gives the most benign choice: an early time, a short duration, the first
-member.
-
 Faults are built in `fault_generators.py`, and their kinds are selected in `draw.py`.
 """
 
@@ -15,7 +12,7 @@ from simswarm.hunt.raft.plan import CRASH_EVENTS, LEADER, MESSAGES, Loses, Plan
 
 T = TypeVar("T")
 Draw = Callable[[int, int], int]
-"""A function that draws an integer from an inclusive range; the lower bound is the simplest."""
+"""A function that draws an integer from an inclusive range."""
 STATE_MESSAGES = (
     "AppendEntries",
     "AppendEntriesReply",
@@ -38,11 +35,11 @@ class PlanChooser:
         self.election_timeout = plan.max_election_timeout
 
     def draw_integer(self, low: int, high: int) -> int:
-        """Draw a random integer from `low` to `high`, inclusive; it shrinks towards `low`."""
+        """Draw a random integer from `low` to `high`, inclusive."""
         return low if low == high else self._draw(low, high)
 
     def pick(self, *options: T) -> T:
-        """Return a randomly chosen option; the choice shrinks towards the first option."""
+        """Return a randomly chosen option."""
         return options[self.draw_integer(0, len(options) - 1)]
 
     def flip_coin(self) -> bool:

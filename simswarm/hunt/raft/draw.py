@@ -6,9 +6,7 @@
           └─> the time, target, duration and severity of each fault
 
 A subset finds bugs that a mixture of all kinds hides, because one fault often undoes the effect
-of another (Groce et al., Swarm Testing, 2012). The random numbers come from a seed or from
-hypothesis. The lowest number always means the harmless choice (no fault, three members, a perfect
-network), so that hypothesis shrinks towards a run without faults (`lab/strategies.py`).
+of another (Groce et al., Swarm Testing, 2012).
 
 Invariants:
     I1. Every plan drawn is valid.
@@ -216,6 +214,9 @@ PROFILES: dict[str, Profile] = {
 }
 """The profiles by name. `basic` needs no optional features, so it suits any Raft implementation."""
 
+MAX_SEED = (1 << 32) - 1
+GROUP_SIZES = (3, 5, 3, 3, 4, 3, 5, 4, 3, 2, 5, 1, 3, 4, 5, 7)
+"""Numbers of members to choose from, each equally likely."""
 BOOLEANS_PER_DRAW = 12
 """Number of random booleans that `_RandomBooleanSource` gets from one draw."""
 MAX_FAULTS = 40
@@ -250,15 +251,10 @@ class _RandomBooleanSource:
         return bool(yes)
 
 
-def generate_plan(seed: int, profile: str = "swarm") -> Plan:
-    """Generate a run's settings and faults from a random seed and a fuzzing profile."""
-    # The stream's name determines what a seed generates, so it keeps the profile's former name.
-    stream = "calm" if profile == "no-faults" else profile
-    return draw_plan(Entropy(seed, f"/hunt/{stream}").integer, profile)
+def generate_plan(seed: int, profile: str = "swarm", *, members: int | None = None) -> Plan:
+    """Generate a run's settings and faults from a random seed and a fuzzing profile.
 
-
-def draw_plan(draw: Draw, profile: str = "swarm") -> Plan:
-    """Generate a run's settings and faults for a fuzzing profile, with `draw` as the RNG.
+    The initial number of members is random too, unless `members` is given.
 
     Raises:
         InvalidSpec: there is no such profile.
@@ -267,8 +263,12 @@ def draw_plan(draw: Draw, profile: str = "swarm") -> Plan:
         raise InvalidSpec(
             f"hunt: unknown profile {profile!r}; expected one of {', '.join(PROFILES)}"
         )
+    # The stream's name determines what a seed generates, so it keeps the profile's former name.
+    stream = "calm" if profile == "no-faults" else profile
+    draw = Entropy(seed, f"/hunt/{stream}").integer
     chosen = _choose_profile(draw, profile)
-    plan = _draw_fault_free_plan(draw, chosen.clients)
+    members = members or GROUP_SIZES[draw(0, len(GROUP_SIZES) - 1)]
+    plan = _draw_fault_free_plan(draw, members, chosen.clients)
     rarity = (2, 3, 1, 2)[draw(0, 3)]
     rare = _RandomBooleanSource(draw, 1 if chosen.uniform else rarity)
     frequent = _RandomBooleanSource(draw, 1)
@@ -314,15 +314,14 @@ def _choose_profile(draw: Draw, profile: str) -> Profile:
     return PROFILES[chosen.families[index]] if index < len(chosen.families) else chosen
 
 
-def _draw_fault_free_plan(draw: Draw, clients: tuple[int, ...]) -> Plan:
-    """Draw a plan without faults: the members, the network and the clients."""
-    members = (3, 5, 3, 3, 4, 3, 5, 4, 3, 2, 5, 1, 3, 4, 5, 7)[draw(0, 15)]
+def _draw_fault_free_plan(draw: Draw, members: int, clients: tuple[int, ...]) -> Plan:
+    """Draw a plan without faults: the timeouts, the network and the clients."""
     election_ticks = (4, 3, 3, 5, 4, 3, 3, 10)[draw(0, 7)]
     tick = (50, 20)[draw(0, 1)]
     max_election_timeout = 2 * election_ticks * tick
     pre_vote, datagrams, retry, pinned, heals_all = _draw_booleans(draw, 5)
     return Plan(
-        seed=draw(0, (1 << 32) - 1),
+        seed=draw(0, MAX_SEED),
         members=members,
         tick=tick,
         election_ticks=election_ticks,

@@ -34,6 +34,7 @@ Loses = Literal["nothing", "unsynced", "disk"]
 Milliseconds = int
 Percent = int
 
+MAX_MEMBERS = 9
 LEADER = "leader"
 """The target that means the current leader. If there is no leader, the fault has no effect."""
 ANY = "any"
@@ -440,7 +441,7 @@ class Plan(Value, frozen=True):
         Raises:
             InvalidSpec: the plan can't be run.
         """
-        _check_range("members", self.members, 1, 9)
+        _check_range("members", self.members, 1, MAX_MEMBERS)
         _check_range("tick", self.tick, 1, 60_000)
         _check_range("election_ticks", self.election_ticks, 2, 100)
         _check_range("message_bytes", self.message_bytes, 1, 1 << 20)

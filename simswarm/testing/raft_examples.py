@@ -1,0 +1,105 @@
+"""A Hypothesis strategy for managers-only runs: a Raft group with clients and faults.
+
+    seed ──generate_plan──> RaftExample ──simulate──> Run, or a violation ──shrink──> RaftExample
+
+Hypothesis draws only a seed, from which the fuzzer of `simswarm hunt` generates the whole run. If
+Hypothesis draws each choice itself, it favors small and similar runs, which miss many bugs. A seed
+has no structure to simplify, so failures are minimized by the hunt's shrinker.
+
+`simulate` is in `strategies.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from hypothesis import strategies as st
+
+from simswarm.hunt import mutants
+from simswarm.hunt.planfile import Finding, build_scenario_data, write
+from simswarm.hunt.raft.draw import MAX_SEED, generate_plan
+from simswarm.hunt.raft.plan import MAX_MEMBERS
+from simswarm.hunt.target import shrink_finding
+from simswarm.scenario.loading.load import load_data
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import plural
+from simswarm.testing.arguments import list_sizes
+
+
+class RaftExample:
+    """A managers-only run that `raft_runs` has generated."""
+
+    file_warnings: tuple[str, ...] = ()
+
+    def __init__(self, finding: Finding) -> None:
+        self.finding = finding
+
+    @property
+    def text(self) -> str:
+        """The scenario's text, as in a file."""
+        return write(self.finding)
+
+    def load(self) -> Scenario:
+        """Return the scenario. Parsing its text instead would slow down a test by a third."""
+        return load_data(build_scenario_data(self.finding))
+
+    def scenario_text(self, name: str, folder: Path) -> str:
+        """Return the YAML source of the scenario to save when a test fails."""
+        return write(replace(self.finding, name=name))
+
+    def with_seed(self, seed: int) -> RaftExample:
+        """Return an example with the same faults, but other latencies and election timeouts."""
+        return RaftExample(replace(self.finding, plan=replace(self.finding.plan, seed=seed)))
+
+    def shrink(self) -> RaftExample:
+        """Return a minimal example that violates the same invariant as this one."""
+        minimal = shrink_finding(self.finding)
+        return self if minimal is None or minimal.finding is None else RaftExample(minimal.finding)
+
+    def __repr__(self) -> str:
+        plan = self.finding.plan
+        return f"<{plural(plan.members, 'manager')}, {plural(len(plan.faults), 'fault')}>"
+
+
+def raft_runs(
+    managers: int | Sequence[int] = (3, 5), profile: str = "swarm", mutant: str | None = None
+) -> st.SearchStrategy[RaftExample]:
+    """Return a Hypothesis strategy for runs of the managers' Raft group, with clients and faults.
+
+    Pass each example to `simulate`, which checks Raft's safety properties, linearizability and
+    recovery. The runs are generated like those of `simswarm hunt`.
+
+    Args:
+        managers: The initial number of managers, or a list to choose from.
+        profile: The kinds of faults, as for `simswarm hunt --profile`. The default mixes all kinds.
+        mutant: The id of a bug to plant in Raft, as listed by `simswarm hunt --mutant list`.
+
+    Raises:
+        InvalidSpec: The profile is unknown, or a number of managers is not between 1 and 9.
+        Unsupported: No planted bug has this id.
+
+    Example:
+        >>> from hypothesis import given, settings
+        >>> from simswarm.testing import SETTINGS, raft_runs, simulate
+        >>> @settings(SETTINGS, max_examples=2)
+        ... @given(raft_runs(managers=3, profile="elections"))
+        ... def test_raft_is_safe(example):
+        ...     simulate(example)
+        >>> test_raft_is_safe()
+    """
+    sizes = list_sizes("managers", managers)
+    if not all(1 <= size <= MAX_MEMBERS for size in sizes):
+        raise InvalidSpec(f"managers: expected 1 to {MAX_MEMBERS}, found {managers!r}")
+    bug = mutants.mutant(mutant).id if mutant else ""
+
+    def generate_example(seed: int) -> RaftExample:
+        plan = generate_plan(seed, profile, members=sizes[seed % len(sizes)])
+        # Without writes, the logs can hardly diverge.
+        plan = replace(plan, clients=max(1, plan.clients))
+        return RaftExample(Finding(plan, mutant=bug, name="drawn"))
+
+    generate_example(0)  # Refuse an unknown profile now, and not in the first example.
+    return st.integers(0, MAX_SEED).map(generate_example)

@@ -1,0 +1,127 @@
+"""`raft_runs` generates managers-only runs, in which `simulate` finds and shrinks Raft's bugs."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from statistics import median
+
+import pytest
+from hypothesis import Phase, find, given, seed, settings
+
+import simswarm
+from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from simswarm.testing import SETTINGS, raft_examples, raft_runs, simulate
+
+pytest_plugins = ["pytester"]
+README = (Path(__file__).resolve().parents[2] / "README.md").read_text()
+(README_EXAMPLES,) = set(map(int, re.findall(r"max_examples=(\d+)", README)))
+TEXTBOOK_BUGS = ("E01", "D01", "D14", "E05", "R02", "R06", "M02")
+FIRST = settings(database=None, phases=[Phase.generate])
+
+
+def find_counterexample(mutant: str, hypothesis_seed: int) -> str:
+    """Run the README's test with a planted bug, and return the scenario that its failure shows."""
+
+    @seed(hypothesis_seed)
+    @given(raft_runs(managers=[3, 5], mutant=mutant))
+    @settings(SETTINGS, max_examples=README_EXAMPLES, database=None)
+    def test(example):
+        simulate(example)
+
+    with pytest.raises(AssertionError) as failed:
+        test()
+    violation, text = str(failed.value).split("\n", 1)
+    assert violation.startswith(simswarm.run(text).result["hunt"]["invariant"])
+    return text
+
+
+def count_faults(text: str) -> int:
+    return len(simswarm.load_scenario(text).events)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", TEXTBOOK_BUGS)
+def test_the_settings_of_the_readme_find_a_textbook_bug(mutant):
+    # Shrinking would take most of the time, so only the soak test includes it.
+    find(
+        raft_runs(managers=[3, 5], mutant=mutant),
+        lambda example: simulate(example, check=False).verdict == "fail",
+        settings=settings(FIRST, max_examples=README_EXAMPLES),
+    )
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("mutant", TEXTBOOK_BUGS)
+def test_a_textbook_bug_is_found_with_several_seeds_and_shrunk_to_few_faults(mutant):
+    counts = [count_faults(find_counterexample(mutant, number)) for number in range(3)]
+    print(f"faults in the counterexamples of {mutant}: {counts}")
+    assert median(counts) <= 5
+
+
+def test_only_the_reported_failure_is_shrunk(monkeypatch):
+    shrunk = []
+    shrink = raft_examples.shrink_finding
+    monkeypatch.setattr(
+        raft_examples, "shrink_finding", lambda finding: shrunk.append(finding) or shrink(finding)
+    )
+    assert count_faults(find_counterexample("E01", 1)) == 0
+    assert len(shrunk) == 1
+
+
+@pytest.mark.slow
+def test_pytest_saves_the_minimal_scenario_and_hides_the_source_of_simulate(pytester):
+    pytester.makepyfile("""
+        from hypothesis import given, settings
+        from simswarm.testing import SETTINGS, raft_runs, simulate
+
+        @given(raft_runs(mutant="M02"))
+        @SETTINGS
+        def test_generated(example):
+            simulate(example)
+
+        def test_handwritten():
+            simulate("simswarm: 1\\nexpect: [{always: raft.term > 9}]\\nuntil: 1s\\n")
+    """)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=2)
+    assert "raise CheckFailed" not in result.stdout.str()
+    (saved,) = pytester.path.glob(".simswarm/failures/test_generated-*.swarm.yaml")
+    result.stdout.fnmatch_lines([f"again * simswarm run *{saved.name}"])
+    again = simswarm.run(saved)
+    assert again.result["hunt"]["invariant"] == "one membership change at a time"
+    assert len(again.scenario.events) == 1
+
+
+@given(raft_runs(managers=[2, 6], profile="basic"))
+@settings(FIRST, max_examples=30)
+def test_every_example_has_clients_and_one_of_the_sizes(example):
+    assert example.finding.plan.members in (2, 6)
+    assert example.finding.plan.clients > 0
+
+
+def test_the_text_of_an_example_reproduces_its_run_with_any_seed():
+    example = find(raft_runs(), lambda _: True, settings=FIRST)
+    assert simulate(example).digest == simswarm.run(example.text).digest
+    assert simulate(example, seed=4).digest == simswarm.run(example.text, seed=4).digest
+
+
+def test_without_checks_a_violation_is_returned_unshrunk():
+    example = find(raft_runs(mutant="e01"), lambda _: True, settings=FIRST)
+    run = simulate(example, check=False)
+    assert run.verdict == "fail"
+    assert len(run.scenario.events) == len(example.finding.plan.faults) > 0
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error", "message"),
+    [
+        ({"managers": [3, 0]}, InvalidSpec, "managers: expected 1 to 9"),
+        ({"managers": "3"}, InvalidSpec, "managers: expected a number"),
+        ({"profile": "election"}, InvalidSpec, "unknown profile 'election'"),
+        ({"mutant": "X99"}, Unsupported, "no planted bug 'X99'"),
+    ],
+)
+def test_wrong_arguments_are_refused_before_anything_is_drawn(arguments, error, message):
+    with pytest.raises(error, match=message):
+        raft_runs(**arguments)
