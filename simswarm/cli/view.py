@@ -41,7 +41,7 @@ OTHER = Annotated[
     typer.Argument(metavar="OTHER", help="A second bundle or scenario, to show side by side."),
 ]
 
-SAVE = Annotated[
+OUT = Annotated[
     Path | None,
     typer.Option(metavar="FILE", help="Write the page to this file instead of opening a browser."),
 ]
@@ -72,7 +72,7 @@ SEED = Annotated[
 def view(
     source: SOURCE,
     other: OTHER = None,
-    save: SAVE = None,
+    out: OUT = None,
     at: AT = None,
     predict: PREDICT = False,
     raft: RAFT = False,
@@ -84,7 +84,7 @@ def view(
 
     Example:
         simswarm view last
-        simswarm view leader-crash --raft --between 20s..32s --save raft.html
+        simswarm view leader-crash --raft --between 20s..32s --out raft.html
     """
     from simswarm.report.viewer import build_raft_page, build_swarm_page
     from simswarm.swarm.base.errors import InvalidSpec
@@ -94,9 +94,9 @@ def view(
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):
         raise InvalidUsage("--seed and --set apply only to a scenario, not to a saved bundle")
-    if save is not None and (save.is_dir() or save.suffix in (".swrun", ".yaml", ".yml")):
-        raise InvalidUsage(f"--save {save}: expected a file name for the page, such as run.html")
-    bundles = _open_runs(names, seed, set, save)
+    if out is not None and (out.is_dir() or out.suffix in (".swrun", ".yaml", ".yml")):
+        raise InvalidUsage(f"--out {out}: expected a file name for the page, such as run.html")
+    bundles = _open_runs(names, seed, set, out)
     raft = raft or any("hunt" in bundle.result for bundle in bundles)
     if raft and (other is not None or predict):
         raise InvalidUsage("the Raft view shows a single run, and doesn't support --predict")
@@ -114,9 +114,9 @@ def view(
     except InvalidSpec as error:
         raise InvalidUsage(error.message) from None
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
-    path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
+    path = page.save(out or bundles[0].path.with_name(f"{stem}.html"))
     print_result({"page": str(path)}, lambda: put(str(path)))
-    if save is None and has_display():
+    if out is None and has_display():
         import webbrowser
 
         webbrowser.open(path.resolve().as_uri())
@@ -141,7 +141,7 @@ def _is_bundle(name: str) -> bool:
 
 
 def _open_runs(
-    names: list[str], seed: int | None, set: list[str] | None, save: Path | None
+    names: list[str], seed: int | None, set: list[str] | None, out: Path | None
 ) -> list[Bundle]:
     """Return a run for each input, by opening bundles and simulating scenarios.
 
@@ -156,7 +156,7 @@ def _open_runs(
         for name in names
         if name not in bundles
     }
-    check_outputs({"--save": save})
+    check_outputs({"--out": out})
     for name, scenario in scenarios.items():
         bundles[name] = _run_scenario(name, scenario, seed, set)
     return [bundles[name] for name in names]

@@ -32,7 +32,7 @@ COMMANDS = (
     "plot",
     "plot --kind roles",
     "diff",
-    "view --save page.html",
+    "view --out page.html",
 )
 
 
@@ -167,8 +167,7 @@ def test_malformed_results_cause_no_internal_error(codes, good, value):
     for field in result:
         other = json.dumps({**result, field: value}).encode()
         assert (
-            4
-            not in codes(only=("diff", "view --save page.html"), **{"result.json": other}).values()
+            4 not in codes(only=("diff", "view --out page.html"), **{"result.json": other}).values()
         ), field
 
 

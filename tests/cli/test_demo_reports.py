@@ -55,7 +55,7 @@ def test_the_explanation_of_a_changed_scenario_has_a_caveat(cli, tmp_path, comma
     if command == "run":
         report = cli("run", "lesson.yaml", *options)
     else:
-        cli("view", "lesson.yaml", "--save", "page.html", *options)
+        cli("view", "lesson.yaml", "--out", "page.html", *options)
         report = (tmp_path / "page.html").read_text()
     assert "It is fine." in report
     assert (CAVEAT in report) == bool(options)

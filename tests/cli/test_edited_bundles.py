@@ -88,7 +88,7 @@ def test_no_command_presents_an_edited_verdict_as_true(original, capsys):
     for code, words, expected in (
         (1, ["replay", edited], "the bundle's verdict is 'pass'"),
         (0, ["diff", str(original), edited], "fail -> pass"),
-        (0, ["view", edited, "--save", "page.html"], "page.html"),
+        (0, ["view", edited, "--out", "page.html"], "page.html"),
     ):
         assert run(words) == code
         output = "".join(capsys.readouterr())

@@ -57,7 +57,7 @@ OUTPUT_OPTIONS = {
     "audit --out": "key.txt stack.yml",
     "run --out": "stack.yml shop.yaml",
     "run --trace": "prod.env shop.yaml --env-file prod.env",
-    "view --save": "index.html shop.yaml",
+    "view --out": "index.html shop.yaml",
     "sweep --out": ". shop.yaml",
     "plot --out": "runs shop.yaml --kind topology",
     "hunt --out": "tiny.yaml tiny.yaml",

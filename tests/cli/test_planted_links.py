@@ -47,7 +47,7 @@ def test_bundles_traces_and_pages_replace_a_link(victim, link):
     for place in (*written, f"{bundle}.part"):
         plant(place, victim, link)
     assert run(("run", "tiny.yaml", "--trace", "trace.ndjson")) == 0
-    assert run(("view", str(bundle), "--save", str(written[1]))) == 0
+    assert run(("view", str(bundle), "--out", str(written[1]))) == 0
     assert not any(path.samefile(victim) for path in written)
 
 

@@ -51,7 +51,7 @@ def test_a_changed_run_says_that_it_wasnt_compared(file, capsys, options):
 
 
 def test_view_says_that_it_shows_another_run(file, capsys):
-    assert run(["view", "t.yaml", "--save", "page.html"]) == 0
+    assert run(["view", "t.yaml", "--out", "page.html"]) == 0
     assert "not the recorded run" in capsys.readouterr().err
 
 

@@ -41,7 +41,7 @@ EXIT_CODES = {
     "shrink last": 0,
     "run web.yaml": 0,
     "replay last --verify": 0,
-    "view last --save run.html": 0,
+    "view last --out run.html": 0,
     "trace last": 0,
     "explain last task web.1": 0,
     "diff last last": 0,

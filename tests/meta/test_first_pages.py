@@ -32,7 +32,7 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
         if not example.needs_docker:  # tests/live/test_readme.py runs these.
             check_example(example)
     assert "`simswarm view last`" in page
-    assert run(["view", "last", "--save", "run.html"]) == 0
+    assert run(["view", "last", "--out", "run.html"]) == 0
 
 
 def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch):

@@ -173,7 +173,7 @@ def test_the_command_prints_three_columns(played, capsys):
     assert noticed["simulated"]["low"] < noticed["simulated"]["high"]
     assert (len(noticed["docker"]["measured"]), noticed["docker"]["verdict"]) == (2, "pass")
     assert (
-        run(["view", found["simulated_bundle"], found["bundles"]["live"][0], "--save", "a.html"])
+        run(["view", found["simulated_bundle"], found["bundles"]["live"][0], "--out", "a.html"])
         == 0
     )
     assert found["calibration"]["out"] == "measured.yaml"

@@ -32,7 +32,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def view(line):
-    assert run(["view", *line.split(), "--save", "page.html"]) == 0
+    assert run(["view", *line.split(), "--out", "page.html"]) == 0
     text = Path("page.html").read_text("utf-8")
     return text, json.loads(re.search(r'id="data">(.*?)</script>', text)[1])
 
@@ -108,7 +108,7 @@ def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
         ("tiny.yaml --raft --between 2s..1s", "did you mean 1s..2s"),
         ("tiny.yaml --raft --between 8s..9s", "no step between 8 s and 9 s"),
         ("tiny.yaml tiny.yaml --raft", "shows a single run"),
-        ("tiny.yaml --save tiny.yaml", "such as run.html"),
+        ("tiny.yaml --out tiny.yaml", "such as run.html"),
         ("leader-crsh", "did you mean 'leader-crash'?"),
         ("none.swrun", "no such file"),
         ("none.swrun --seed 2", "not to a saved bundle"),
