@@ -413,9 +413,7 @@ class DockerRunner(RealTimeRunner):
         world.configure_containers(allow_privileges=allow_privileges)
         simulation = self.simulation
         world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
-        simulation.expectations.checkers = [
-            *map(restrict_to_observable, simulation.expectations.checkers)
-        ]
+        simulation.expectations.replace_checkers(restrict_to_observable)
         for invariant in simulation.monitor.invariants:
             invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
 

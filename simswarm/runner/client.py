@@ -74,6 +74,8 @@ class ClientRequest:
     on_result: Callable[[Value, Result], None] | None = None
     """Called with each request that the command has sent, and its response."""
     event: str | None = None
+    occurrence: str | None = None
+    """The id of the event's occurrence that sends the command."""
     may_fail: bool = False
     """True if the scenario allows the command to fail."""
     host: str | None = None
@@ -214,9 +216,9 @@ class Clients:
             missing = find_missing_stack(done.output) if is_checked else ""
             request.on_attempt(attempt.target, self._world.t, error or missing)
         may_have_effect = done.output or request.undecided
-        results.record_command(request.event, "" if may_have_effect else error)
-        if request.event is not None and results.response_times.get(request.event) is None:
-            results.response_times[request.event] = self._world.t
+        results.record_command(request.occurrence, "" if may_have_effect else error)
+        if request.occurrence and results.response_times.get(request.occurrence) is None:
+            results.response_times[request.occurrence] = self._world.t
         if request.deploys is not None and not (error and request.may_fail):
             results.record_deployment(request.deploys, error)
         if request.following is not None:

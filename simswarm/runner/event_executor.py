@@ -32,6 +32,7 @@ from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import convert_link_fault
 from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.event_log import EventLog, Firing
+from simswarm.runner.state.events import format_occurrence_id
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.instant_faults import InstantFaults
 from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
@@ -144,8 +145,9 @@ class EventExecutor:
         """Execute an event's action, and return the information needed to undo it."""
         if key := event.raft_only_key:
             raise InvalidSpec(f"'{key}' is supported only in a Raft-only hunt, not in a full swarm")
-        self._number, self._firing = number, Firing()
-        self._firings[number] = self._firings.get(number, 0) + 1
+        count = self._firings[number] = self._firings.get(number, 0) + 1
+        occurrence = None if event.id is None else format_occurrence_id(event.id, count)
+        self._number, self._firing = number, Firing(occurrence)
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
             self.fault_times.append(self._world.t)
@@ -283,7 +285,9 @@ class EventExecutor:
         else:
             reason = idle
         self._view.action_results.record_event(
-            event.id, "" if event.may_fail else reason, is_read_only=_is_read_only(event.action)
+            self._firing.occurrence,
+            "" if event.is_judged_without_effect else reason,
+            is_read_only=_is_read_only(event.action),
         )
         # a node that is down or paused already has the fault that the event asks for
         is_already_active = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
@@ -334,7 +338,7 @@ class EventExecutor:
             return UndoAction(nodes)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
-        end.event = event.id
+        end.event, end.occurrence = event.id, self._firing.occurrence
         return UndoAction(nodes, partial(self._clients.ask, end))
 
     def _watch_update(self, event: Event, request: ClientRequest, service: str) -> None:
@@ -360,24 +364,27 @@ class EventExecutor:
         if not isinstance(request, UpdateService) or not isinstance(result, ServiceResult):
             return
         spec = result.service.spec
-        if spec != result.service.previous_spec or self.log.has_taken_effect(number):
+        if spec != result.service.previous_spec:
             return
         force = "force: true" if event.update else "--force"
         message = (
             f"the update changed nothing in {spec.name}; to replace its tasks anyway, add '{force}'"
         )
-        self._add_warning(event, message)
         if event.update:
             firing.missed = message
-            if not event.may_fail:
-                self.failures.setdefault(number, message)
+        if self.log.has_taken_effect(number):
+            return
+        self._add_warning(event, message)
+        if event.update and not event.may_fail:
+            self.failures.setdefault(number, message)
 
     def _send_request(self, event: Event, request: ClientRequest) -> None:
         request.event, request.may_fail = event.id, bool(event.may_fail)
         command = self._firing.start_command(f"docker {without_secrets(request.method)}")
         request.on_attempt = command.record_attempt
-        if event.id is not None:
-            self._view.action_results.response_times.setdefault(event.id, None)
+        request.occurrence = self._firing.occurrence
+        if request.occurrence is not None:
+            self._view.action_results.response_times.setdefault(request.occurrence, None)
         if request.retry is None:
             self.commands_sent[self._number] += 1
             request.on_done = partial(self._on_command_done, self._number, event, self._firing)
@@ -385,8 +392,13 @@ class EventExecutor:
 
     def _on_command_done(self, number: int, event: Event, firing: Firing, done: Done) -> None:
         self.commands_ended[number] += 1
-        if event.update and firing.missed and event.id and not event.may_fail:
-            self._view.action_results.idle[event.id] = firing.missed
+        if (
+            event.update
+            and firing.missed
+            and firing.occurrence
+            and not event.is_judged_without_effect
+        ):
+            self._view.action_results.idle[firing.occurrence] = firing.missed
         for image in find_unpinned_images(done.warnings):
             self._add_warning(
                 event, f"image {image} could not be accessed on a registry to record its digest"
@@ -408,7 +420,8 @@ class EventExecutor:
         self._record_firing(event, nodes, "", remarks, idle=not nodes)
         if nodes:
             command = self._firing.start_command(f"patch {' '.join(nodes)}")
-            self.patches.start(event, nodes, partial(self._reboot_machine, event), command.complete)
+            boot = partial(self._reboot_machine, event)
+            self.patches.start(event, self._firing.occurrence, nodes, boot, command.complete)
         return UndoAction()
 
     def _join_swarm(self, event: Event, action: actions.Join) -> UndoAction:

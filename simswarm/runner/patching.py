@@ -74,16 +74,22 @@ class PatchRunner:
         return is_known and name not in truth.left and not truth.is_unavailable(name)
 
     def start(
-        self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
+        self,
+        event: Event,
+        id: str | None,
+        nodes: Sequence[str],
+        boot: Boot,
+        on_complete: Callable[[], None],
     ) -> None:
-        """Start the rolling maintenance of `nodes`, of which at least one is a running member."""
+        """Start the rolling maintenance of `nodes`, of which at least one is a running member.
+
+        `id` is the id of this occurrence of the event.
+        """
         self.under_way.append(event)
-        if event.id is not None and event.id not in self._view.event_times.undone:
-            self._view.event_times.start_procedure(event.id)
-            self._view.action_results.unfinished[event.id] = (
-                "the run ended before patching finished"
-            )
-        self._resume_patch(self._patch_nodes(event, nodes, boot, on_complete))
+        if id is not None:
+            self._view.event_times.start_procedure(id)
+            self._view.action_results.unfinished[id] = "the run ended before patching finished"
+        self._resume_patch(self._patch_nodes(event, id, nodes, boot, on_complete))
 
     def get_required_end_time(self) -> Instant:
         """Return the estimated completion time of the rolling maintenance in progress.
@@ -101,7 +107,12 @@ class PatchRunner:
             self._world.env.call_in(pause, self._resume_patch, patch)
 
     def _patch_nodes(
-        self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
+        self,
+        event: Event,
+        id: str | None,
+        nodes: Sequence[str],
+        boot: Boot,
+        on_complete: Callable[[], None],
     ) -> Pauses:
         assert event.patch is not None
         for done, name in enumerate(nodes):
@@ -113,28 +124,28 @@ class PatchRunner:
             try:
                 yield from self._patch_node(event, name, boot)
             except _StepTimeout as stuck:
-                self._abort_patch(event, name, f"the patch stopped at {name}: {stuck}")
+                self._abort_patch(event, id, name, f"the patch stopped at {name}: {stuck}")
                 return
             finally:
                 self._busy.remove(name)
         self._record_step(event, "", "complete")
         on_complete()
-        if event.id is not None:
-            self._view.action_results.unfinished.pop(event.id, None)
-            self._view.event_times.complete_procedure(event.id, self._world.t)
-        self._finish_patch(event)
+        if id is not None:
+            self._view.action_results.unfinished.pop(id, None)
+            self._view.event_times.complete_procedure(id, self._world.t)
+        self._finish_patch(event, id)
 
-    def _abort_patch(self, event: Event, name: str, message: str) -> None:
-        self._finish_patch(event)
+    def _abort_patch(self, event: Event, id: str | None, name: str, message: str) -> None:
+        self._finish_patch(event, id)
         self.failures.append(message)
         self._record_step(event, name, "stopped", message=message)
-        if event.id is not None:
-            self._view.action_results.unfinished[event.id] = f"the patch stopped at {name}"
+        if id is not None:
+            self._view.action_results.unfinished[id] = f"the patch stopped at {name}"
 
-    def _finish_patch(self, event: Event) -> None:
+    def _finish_patch(self, event: Event, id: str | None) -> None:
         self.under_way.remove(event)
-        if event.id is not None:
-            self._view.event_times.undo(event.id, self._world.t)
+        if id is not None:
+            self._view.event_times.undo(id, self._world.t)
         if self.on_end is not None:
             self.on_end(event, self._world.t)
 

@@ -504,14 +504,9 @@ class ScenarioRunner:
         """
         self.form()
         self.play_to_end()
-        checkers = [
-            checker
-            for checker in self.simulation.expectations.checkers
-            if checker.name in names or checker.expectation.kind in names
-        ]
         if self.until is None and not self.begin_failure:
             usual_end, last = self.end, self.known_end + limit
-            while self.end < last and any(checker.is_measuring() for checker in checkers):
+            while self.end < last and self.simulation.expectations.is_measuring(names):
                 self.advance(self.end + SLICE)
                 self.play_to_end()  # a late event may have opened another window
             if self.end > usual_end:
@@ -682,7 +677,7 @@ class ScenarioRunner:
             "verdict": verdict,
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
-            "marks": {id: at / 1e9 for id, at in view.event_times.fired.items()},
+            "marks": {id: at / 1e9 for id, at in view.event_times.list_first_firings()},
             "expectations": [serialize_expectation(outcome) for outcome in self.expectations],
             "unmet_premises": [premise._asdict() for premise in unmet],
             "invariants": [serialize_invariant(invariant) for invariant in invariants],

@@ -116,9 +116,7 @@ class Simulation:
         self.actions.patches.on_end = self.timeline.on_patch_end
         resolver = Resolver(view, entropy.fork("expect"))
         checkers = build_checkers(scenario.expect, view, resolver)
-        triggers = [event.when for event in scenario.events if event.when is not None]
-        optional = [event.id for event in scenario.events if event.may_fail and event.id]
-        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers, optional)
+        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, scenario.events)
         self.convergence = StabilityTracker(view, None)
         self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
         # only this observer needs to see steps, so that one call for each is enough

@@ -48,7 +48,8 @@ class _PlannedEvent:
     number: int
     event: Event
     fired: int = 0
-    undos: list[UndoAction] = field(default_factory=list)
+    undos: list[tuple[str | None, UndoAction]] = field(default_factory=list)
+    """The occurrences that are still active: the id of each, and how to undo it."""
     condition_value: bool = True
     """The value of a `when` condition when it was last evaluated."""
 
@@ -156,9 +157,10 @@ class Timeline:
             if kind == FIRE:
                 self._fire_event(planned, now)
             else:
-                if planned.event.id is not None:
-                    self._event_times.undo(planned.event.id, now)
-                self._executor.undo(planned.event, planned.undos.pop(0))
+                occurrence, done = planned.undos.pop(0)
+                if occurrence is not None:
+                    self._event_times.undo(occurrence, now)
+                self._executor.undo(planned.event, done)
 
     def _toggle_nemesis(self, now: Instant) -> None:
         """Start random fault injection on the first call, and stop it on the second."""
@@ -241,13 +243,16 @@ class Timeline:
         event = planned.event
         planned.fired += 1
         first = planned.fired == 1
-        if event.id is not None:
+        occurrence = event.id
+        if event.id is not None and event.every is not None:
+            occurrence = self._event_times.repeat(event.id, now)
+        elif event.id is not None:
             self._event_times.fire(event.id, now)
         done = self._executor.perform(planned.number, event)
         if event.undo_after is not None:
-            planned.undos.append(done)
-            if event.id is not None:
-                self._event_times.undo_due.setdefault(event.id, now + event.undo_after)
+            planned.undos.append((occurrence, done))
+            if occurrence is not None:
+                self._event_times.undo_due[occurrence] = now + event.undo_after
             self._schedule_action(now + event.undo_after, planned, UNDO)
         if isinstance(event.trigger, Every):
             self._schedule_repetition(planned, event.trigger, now)

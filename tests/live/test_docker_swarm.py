@@ -293,8 +293,7 @@ expect:
   - {raft: {leader_changes: 5}}
 """
     runner = ScenarioRunner(scenario_of(tmp_path, text))
-    expectations = runner.simulation.expectations
-    expectations.checkers = [*map(limits.restrict_to_observable, expectations.checkers)]
+    runner.simulation.expectations.replace_checkers(limits.restrict_to_observable)
     results = runner.run().expectations
     assert [result.verdict for result in results] == [*["undecided"] * 3, "fail", "pass"]
     assert all(limits.NOT_OBSERVABLE in result.message for result in results[:3])

@@ -88,13 +88,6 @@ def test_a_spread_with_a_deadline_waits_for_tasks_without_a_node(activation, ver
     assert result.verdict == verdict
 
 
-def test_a_window_of_a_repeated_event_cannot_vouch_for_later_occurrences():
-    running = "running: {service: web, at_most: 1, during: reboot}"
-    for times, verdict in ((1, "pass"), (2, "undecided")):
-        reboot = f"{{id: reboot, every: {{period: 8s, times: {times}}}, crash: w3, for: 1s}}"
-        assert check(running, reboot).verdict == verdict
-
-
 def test_a_container_exposes_its_secret_after_the_agent_has_lost_its_copy():
     run = simswarm.run(
         "simswarm: 1\n"

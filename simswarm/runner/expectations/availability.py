@@ -271,7 +271,7 @@ class AvailabilityChecker(AlwaysChecker):
         """Return a reason if the downtime depends on a client's side of a partition."""
         limit, longest = self.check.max_downtime, self._unreachable.longest
         if limit is None or longest <= limit or self._evaluated_flows:
-            return super().explain_doubtful_pass()
+            return ""
         return (
             f"{self.check.service} was down or cut off from most nodes for {seconds(longest)}, so "
             "its downtime depends on where its clients are; add `traffic` to measure it"

@@ -15,12 +15,13 @@ Invariants:
     I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
         was exceeded in that part is still a failure.
 
-`checks.py` lists the concrete checkers, and `monitor.py` schedules them.
+`checks.py` lists the concrete checkers, and `monitor.py` schedules them. A checker sees only one
+occurrence of an event; `occurrences.py` handles events that repeat.
 """
 
 from __future__ import annotations
 
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal, Self, TypeAlias
 
 from simswarm.runner.expectations.rounding import format_seconds_near_limit, format_time_margin
 from simswarm.runner.state.targets import Resolver
@@ -107,6 +108,10 @@ class ExpectationChecker:
         self.check: Any = expectation.check
         self.name = name
 
+    def build_successor(self, expectation: Expectation) -> Self:
+        """Return the checker for the next occurrence of a repeated event."""
+        return type(self)(self.view, self.resolver, expectation, self.name)
+
     def observe(self, now: Instant) -> None:
         """Evaluate the expectation, after a cluster state change or at a scheduled wake-up time."""
         raise NotImplementedError
@@ -138,6 +143,10 @@ class ExpectationChecker:
     def explain_doubtful_pass(self) -> str:
         """Return the reason why a pass would prove nothing, or an empty string."""
         return ""
+
+    def is_conclusive(self, end_of_run: Instant) -> bool:
+        """Return False if the run ended too early for a verdict on this occurrence of the event."""
+        return True
 
     def count_in_flight_requests(self, end_of_run: Instant) -> int:
         """Count the in-flight requests that the verdict depends on if the run ends at this time."""
@@ -267,6 +276,13 @@ class EventuallyChecker(ExpectationChecker):
             self.decide_run_ended_early(now, f"the check began, at {seconds(self.start)}")
         else:
             self.on_deadline_missed(now)
+
+    def is_conclusive(self, end_of_run: Instant) -> bool:
+        """Return True if the check began, and has a verdict or had all of its time."""
+        if self.start is None or self.start >= end_of_run:
+            return False
+        is_cut_short = self.partial or (self.deadline or 0) > end_of_run
+        return self.verdict != "undecided" or not is_cut_short
 
     def decide_run_ended_early(self, now: Instant, awaited_event: str) -> None:
         """Set the verdict to `undecided` because the run ended before the awaited event."""
@@ -472,15 +488,16 @@ class AlwaysChecker(ExpectationChecker):
         """Return True if a limit has been exceeded so far."""
         return False
 
-    def explain_doubtful_pass(self) -> str:
-        """Return a reason if the window covered only the first of an event's occurrences."""
-        window, times = self.window, self.view.event_times
-        if isinstance(window, Throughout) and window.id in times.repeated & times.undone.keys():
-            return (
-                f"only the first occurrence of '{window.id}' was checked; "
-                f"use `during: {window.id}..end`, or a separate event for each occurrence"
-            )
-        return ""
+    def is_conclusive(self, end_of_run: Instant) -> bool:
+        """Return True if there is a verdict, or the run has covered a window that isn't empty."""
+        start, end = self.span
+        if start is None:
+            return False
+        is_empty = end is not None and start >= end
+        window, unfinished = self.window, self.view.action_results.unfinished
+        is_patching = isinstance(window, Throughout) and window.id in unfinished
+        is_cut_short = is_patching or bool(self._explain_partial_measurement(end_of_run))
+        return self.verdict != "undecided" or not (is_empty or is_cut_short)
 
     def explain_insufficient_data(self) -> str:
         """Explain why the collected data is insufficient for a verdict; empty if it suffices."""

@@ -126,7 +126,7 @@ class ConditionHoldsChecker(AlwaysChecker):
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the condition had the right value only in an outdated view."""
-        return self._frozen_count or super().explain_doubtful_pass()
+        return self._frozen_count
 
     def _find_table_differences(self) -> Iterator[str]:
         """Yield the mismatches in the nodes' routing tables that the condition refers to."""
@@ -466,9 +466,7 @@ class RaftStabilityChecker(AlwaysChecker):
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the only copies of some entries may be gone without a trace."""
-        if self.check.committed_lost is not None and self._doubt:
-            return self._doubt
-        return super().explain_doubtful_pass()
+        return "" if self.check.committed_lost is None else self._doubt
 
     def _count_against_limits(self) -> list[tuple[int, int, str]]:
         """Return the count, the maximum and a description for each configured limit."""

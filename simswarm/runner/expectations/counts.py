@@ -336,7 +336,7 @@ class StaysInBoundsChecker(AlwaysChecker):
         """Return a reason if there was no task to check, or if the view was outdated at the end."""
         if not self._has_checked_task:
             return f"no task of {self.check.service} was running, so there was nothing to check"
-        return self._frozen_count or super().explain_doubtful_pass()
+        return self._frozen_count
 
     def close(self, now: Instant) -> None:
         """End any ongoing violation, and pass unless a verdict has already been set."""

@@ -11,7 +11,7 @@ The warnings about data left behind, which every run gets, come from `report/lef
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from simswarm.runner.expectations.checker import AlwaysChecker, seconds
 from simswarm.runner.state.committed import ServiceFacts
@@ -68,6 +68,12 @@ class DataKeptChecker(AlwaysChecker):
         """The services of the other tasks in those pairs, which may include this service."""
         application = view.applications.get(self.check.service)
         self._has_no_state = application is not None and application.state == "none"
+
+    def build_successor(self, expectation: model.Expectation) -> Self:
+        """Return the next occurrence's checker, which knows the tasks that have written so far."""
+        successor = super().build_successor(expectation)
+        successor._writers, successor._checked = dict(self._writers), set(self._checked)
+        return successor
 
     @property
     def _service(self) -> ServiceFacts | None:

@@ -11,6 +11,9 @@ At the end, a verdict is replaced if a precondition of the expectation wasn't me
     a thing that it names never existed undecided, unless it has failed
     its checker doubts the pass         undecided, for example if no task was running
 
+If its event repeats, all this applies to each occurrence, and the worst result counts
+(`occurrences.py`). An occurrence is skipped if it had no effect, or the run ended too early for it.
+
 A run can continue past its end until the requests of all windows have completed. During that time,
 checkers observe only these requests.
 
@@ -20,7 +23,6 @@ The effects of events and deploys are recorded in `event_executor.py` and `clien
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Sequence
-from dataclasses import dataclass, field
 from functools import cached_property
 
 from simswarm.runner.expectations.checker import (
@@ -31,32 +33,47 @@ from simswarm.runner.expectations.checker import (
 )
 from simswarm.runner.expectations.counts import ReachesBoundsChecker
 from simswarm.runner.expectations.missed_requests import find_unmeasured_reason
+from simswarm.runner.expectations.occurrences import Occurrences, find_starting_event
 from simswarm.runner.expectations.stale_state import find_stale_state_reason
 from simswarm.runner.expectations.subjects import find_missing_subjects
-from simswarm.runner.state.events import Deployment
+from simswarm.runner.state.events import Deployment, EventTimes
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.moments import AfterEvent, Between, Moment, Throughout, Window
+from simswarm.scenario.model import Event
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import Duration, Instant
 
 Announce = Callable[[ExpectationResult], None]
 
 
-@dataclass(eq=False, repr=False)
 class ExpectationMonitor:
     """Runs the checkers of all expectations, in file order."""
 
-    _view: ClusterView
-    checkers: Sequence[ExpectationChecker]
-    _announce: Announce
-    """Called with each verdict as soon as it is decided."""
-    _triggers: Sequence[Condition] = ()
-    """The conditions of the scenario's events."""
-    _optional_events: Sequence[str] = ()
-    """The ids of the events with `may_fail`."""
-    _waiting: list[ExpectationChecker] = field(default_factory=list)
-    """The checkers that wait for requests after the end of the run."""
+    def __init__(
+        self,
+        view: ClusterView,
+        checkers: Sequence[ExpectationChecker],
+        announce: Announce,
+        events: Sequence[Event] = (),
+    ) -> None:
+        """Monitor one checker per expectation. `announce` gets each verdict once it is decided."""
+        self._view = view
+        self._announce = announce
+        self._expectations = [Occurrences(checker, events) for checker in checkers]
+        self._triggers = [event.when for event in events if event.when is not None]
+        self._optional_events = [event.id for event in events if event.id and event.may_fail]
+        self._waiting: list[Occurrences] = []
+        """The expectations that wait for requests after the end of the run."""
+
+    @property
+    def checkers(self) -> list[ExpectationChecker]:
+        """All checkers; an expectation has one for each occurrence of a repeated event."""
+        return [checker for expectation in self._expectations for checker in expectation.checkers]
+
+    def replace_checkers(self, adapt: Callable[[ExpectationChecker], ExpectationChecker]) -> None:
+        """Replace each checker with an adapted one, before the scenario begins."""
+        for expectation in self._expectations:
+            expectation.checkers = [*map(adapt, expectation.checkers)]
 
     def observe(self, now: Instant) -> None:
         """Let all checkers evaluate the cluster's state."""
@@ -64,9 +81,12 @@ class ExpectationMonitor:
             self._view.update_starting_services()
         if self._view.event_times.end is not None:
             return
-        for checker in self.checkers:
-            checker.observe(now)
-            self._report_verdict(checker)
+        for expectation in self._expectations:
+            expectation.observe(now)
+            if expectation.event is None:
+                self._report_verdict(expectation.checkers[0])
+            else:
+                self._report_first_failure(expectation, now)
 
     def get_next_wakeup(self, now: Instant) -> Instant | None:
         """Return the next time at which a checker must run even without a state change."""
@@ -77,12 +97,20 @@ class ExpectationMonitor:
 
     def get_required_end_time(self) -> Instant:
         """Return the time until which the run must continue, as far as known now."""
-        return max((checker.get_required_end_time() or 0 for checker in self.checkers), default=0)
+        return max(map(Occurrences.get_required_end_time, self._expectations), default=0)
 
     def get_extra_run_time(self) -> Duration | None:
         """Return the longest run extension that any checker requests, or None."""
         asked = (checker.get_extra_run_time() for checker in self.checkers)
         return max((time for time in asked if time is not None), default=None)
+
+    def is_measuring(self, names: Container[str]) -> bool:
+        """Return True if an expectation with one of these names or kinds still measures a time."""
+        return any(
+            checker.is_measuring()
+            for checker in self.checkers
+            if checker.name in names or checker.expectation.kind in names
+        )
 
     def is_awaiting_requests(self, end_of_run: Instant) -> bool:
         """Return True if any checker is waiting for requests that are still in flight."""
@@ -91,12 +119,12 @@ class ExpectationMonitor:
     def end(self, now: Instant) -> None:
         """Mark the end of the run, and decide the expectations that await no in-flight requests."""
         self._view.event_times.end = now
-        for checker in self.checkers:
-            checker.observe(now)
-            if checker.count_in_flight_requests(now):
-                self._waiting.append(checker)
+        for expectation in self._expectations:
+            expectation.observe(now)
+            if any(checker.count_in_flight_requests(now) for checker in expectation.checkers):
+                self._waiting.append(expectation)
             else:
-                self._decide_verdict(checker, now)
+                self._decide_expectation(expectation, now)
 
     def finish(self, now: Instant) -> list[ExpectationResult]:
         """Decide all remaining expectations, and return the results of all of them."""
@@ -104,8 +132,8 @@ class ExpectationMonitor:
         if end is None:
             self.end(end := now)
         while self._waiting:
-            self._decide_verdict(self._waiting.pop(0), end)
-        return [checker.final_outcome() for checker in self.checkers]
+            self._decide_expectation(self._waiting.pop(0), end)
+        return [self._build_result(expectation, end) for expectation in self._expectations]
 
     def abandon(self, reason: str) -> list[ExpectationResult]:
         """Leave all expectations undecided, because the scenario never began."""
@@ -132,18 +160,53 @@ class ExpectationMonitor:
         return notes + [
             f"line {checker.expectation.line}: '{checker.name}' was already true when its check "
             "began, perhaps before Swarm noticed a fault; `converged` measures the recovery"
-            for checker in self.checkers
+            for checker in (expectation.checkers[0] for expectation in self._expectations)
             if isinstance(checker, ReachesBoundsChecker)
             and checker.check.seen_by == "managers"
             and checker.measured == 0
             and checker.start in fault_times
         ]
 
-    def _decide_verdict(self, checker: ExpectationChecker, end: Instant) -> None:
+    def _decide_expectation(self, expectation: Occurrences, end: Instant) -> None:
+        if expectation.event is None:
+            self._decide_verdict(expectation.checkers[0], end, self._event_ids_allowed_to_fail)
+            self._report_verdict(expectation.checkers[0])
+            return
+        for checker in expectation.checkers:
+            self._decide_verdict(checker, end, self._list_expected_refusals(checker.check))
+        result = self._build_result(expectation, end)
+        if result.verdict != "fail" or not expectation.has_announced_failure:
+            self._announce(result)
+
+    def _build_result(self, expectation: Occurrences, end: Instant) -> ExpectationResult:
+        if expectation.event is None:
+            return expectation.checkers[0].final_outcome()
+        judged = [
+            checker
+            for checker in expectation.checkers
+            # After an interruption, the occurrences that are missing must prevent a pass.
+            if (checker.interruption or checker.is_conclusive(end)) and self._had_effect(checker)
+        ]
+        return expectation.select_worst_result(judged)
+
+    def _had_effect(self, checker: ExpectationChecker) -> bool:
+        """Return False if the occurrence that starts a check did nothing that it could judge."""
+        id = find_starting_event(checker.check)
+        is_idle = id in self._view.action_results.idle
+        return not is_idle or id in self._list_expected_refusals(checker.check)
+
+    def _list_expected_refusals(self, check: model.Check) -> list[str]:
+        """Return the refused events that a check refers to, if the check reads a response."""
+        if not any(_find_events_with_checked_output(check, self._view.event_times)):
+            return []
+        referenced = _find_referenced_events(check, self._view.event_times)
+        return [id for id in referenced if id in self._view.action_results.refused]
+
+    def _decide_verdict(
+        self, checker: ExpectationChecker, end: Instant, may_fail: Container[str]
+    ) -> None:
         checker.finish(end)
-        correction = _find_overriding_verdict(
-            checker.check, self._view, self._event_ids_allowed_to_fail
-        )
+        correction = _find_overriding_verdict(checker.check, self._view, may_fail)
         if correction is not None:
             checker.overrule(*correction)
         elif unknown := find_unmeasured_reason(self._view, checker, self._triggers):
@@ -152,13 +215,13 @@ class ExpectationMonitor:
             checker.overrule("undecided", stale)
         elif checker.verdict != "fail":
             unfinished = self._view.action_results.unfinished
-            for id in filter(unfinished.__contains__, _find_referenced_events(checker.check)):
+            referenced = _find_referenced_events(checker.check, self._view.event_times)
+            for id in filter(unfinished.__contains__, referenced):
                 checker.overrule("undecided", unfinished[id])
         if checker.verdict == "pass":
             missing = find_missing_subjects(checker.check, self._view.committed)
             if reason := next(missing, "") or checker.explain_doubtful_pass():
                 checker.overrule("undecided", reason)
-        self._report_verdict(checker)
 
     @cached_property
     def _event_ids_allowed_to_fail(self) -> list[str]:
@@ -166,7 +229,7 @@ class ExpectationMonitor:
         read = [
             id
             for checker in self.checkers
-            for id in _find_events_with_checked_output(checker.check)
+            for id in _find_events_with_checked_output(checker.check, self._view.event_times)
         ]
         return [*self._optional_events, *read]
 
@@ -174,6 +237,17 @@ class ExpectationMonitor:
         if checker.verdict is not None and not checker.reported:
             checker.reported = True
             self._announce(checker.outcome())
+
+    def _report_first_failure(self, expectation: Occurrences, now: Instant) -> None:
+        """Announce the first occurrence that fails. A pass is known only when the run ends."""
+        for checker in () if expectation.has_announced_failure else expectation.checkers:
+            if checker.verdict != "fail" or not self._had_effect(checker):
+                continue
+            id = find_starting_event(checker.check) or ""
+            if not self._view.action_results.is_command_in_flight(id, now):  # It may be refused.
+                expectation.has_announced_failure = True
+                self._announce(expectation.name_occurrence(checker, checker.outcome()))
+                return
 
 
 def _find_overriding_verdict(
@@ -190,34 +264,36 @@ def _find_overriding_verdict(
     ]
     if missing:
         return "fail", "; ".join(missing)
-    for id in _find_referenced_events(check):
+    for id in _find_referenced_events(check, view.event_times):
         if id in action_results.idle and not (id in action_results.refused and id in may_fail):
             return "undecided", f"event '{id}' had no effect: {action_results.idle[id]}"
     return None
 
 
-def _find_events_with_checked_output(check: model.Check) -> Iterator[str]:
+def _find_events_with_checked_output(check: model.Check, times: EventTimes) -> Iterator[str]:
     """Yield the ids of the events whose command output or error a condition refers to."""
     for path in check.condition.paths if hasattr(check, "condition") else ():
         match path.parts:
             case ("events", id, *_):
                 yield id
             case ("nodes", _, "last_command", *_):
-                yield from _find_referenced_events(check)
+                yield from _find_referenced_events(check, times)
 
 
-def _find_referenced_events(part: model.Check | Moment | Window | None) -> Iterator[str]:
+def _find_referenced_events(
+    part: model.Check | Moment | Window | None, times: EventTimes
+) -> Iterator[str]:
     """Yield the ids of the events that a check, a point in time or a time window refers to."""
     match part:
         case AfterEvent(id) | Throughout(id):
             yield id
-        case Between(start, end):
-            yield from _find_referenced_events(start)
-            yield from _find_referenced_events(end)
+        case Between(start):
+            yield from _find_referenced_events(start, times)
+            yield from _find_referenced_events(times.find_window_end(part), times)
         case _:
             for name in ("after", "during"):
                 if getattr(part, name, None) is not None:
-                    yield from _find_referenced_events(getattr(part, name))
+                    yield from _find_referenced_events(getattr(part, name), times)
 
 
 def _depends_on_deployment(check: model.Check, deployment: Deployment) -> bool:

@@ -16,14 +16,17 @@ def format_unlimited_failure_notes(checkers: Sequence[ExpectationChecker]) -> li
     """
     if any(_limits_failed_requests(checker.check) for checker in checkers):
         return []
-    return [
+    failed = {checker.name for checker in checkers if checker.verdict == "fail"}
+    notes = [
         f"line {checker.expectation.line}: '{checker.name}' passed although requests failed, "
         "because scattered failures aren't downtime; to limit them, add `failed_requests`"
         for checker in checkers
         if isinstance(checker, AvailabilityChecker)
         and checker.verdict == "pass"
+        and checker.name not in failed
         and checker.has_failures_without_downtime()
     ]
+    return list(dict.fromkeys(notes))  # Each occurrence of a repeated event has its own checker.
 
 
 def _limits_failed_requests(check: Check) -> bool:

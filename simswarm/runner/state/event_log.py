@@ -59,6 +59,8 @@ class Command:
 class Firing:
     """One execution of an event's action."""
 
+    occurrence: str | None = None
+    """The id of this occurrence of the event, or None if the event has no id."""
     missed: str = ""
     """The reason why the action missed a target; empty if it reached all of them."""
     commands: list[Command] = field(default_factory=list)

@@ -3,12 +3,16 @@
 The syntax of times is defined in `scenario/grammar/moments.py`. The effect of failed deployments on
 expectations is decided in `runner/expectations/monitor.py`.
 
+Each occurrence of an event with `every` is recorded like a separate event, under the id that
+`format_occurrence_id` returns. The event's own id stands for its first occurrence.
+
 Invariants:
-    I1. A recorded time never changes: an event that fires again keeps its first time.
+    I1. A recorded time never changes.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from dataclasses import dataclass, field
 
 from simswarm.docker.compose.model import Config
@@ -31,6 +35,14 @@ from simswarm.scenario.grammar.moments import (
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.secrets_configs import KINDS
+
+_OCCURRENCE_SEPARATOR = "#"
+"""A character that the id of an event can't contain."""
+
+
+def format_occurrence_id(id: str, number: int) -> str:
+    """Return the id of an event's occurrence, counted from 1: `loss`, `loss#2`, `loss#3`."""
+    return id if number == 1 else f"{id}{_OCCURRENCE_SEPARATOR}{number}"
 
 
 class Deployment(Value, frozen=True):
@@ -98,8 +110,6 @@ class ActionResults:
     """Id of an event that has sent a command → the time of the first response, or None so far."""
     event_count: int = 0
     """The number of times that an event has fired, except for those that only observe."""
-    _effective: dict[str, None] = field(default_factory=dict)
-    """Ids of events that had an effect at least once."""
     _succeeded: dict[str, None] = field(default_factory=dict)
     """Ids of events whose command succeeded at least once."""
 
@@ -111,12 +121,7 @@ class ActionResults:
         """Record that an event fired. `idle` is the reason why it had no effect, or else ""."""
         if not is_read_only:
             self.event_count += 1
-        if event is None:
-            return
-        if not idle:
-            self._effective[event] = None
-            self.idle.pop(event, None)
-        elif event not in self._effective:
+        if event is not None and idle:
             self.idle[event] = idle
 
     def record_command(self, event: str | None, refusal: str) -> None:
@@ -148,11 +153,11 @@ class ActionResults:
 
 @dataclass(slots=True, eq=False)
 class EventTimes:
-    """The times at which each event first fired and was undone, and the end of the run."""
+    """The times at which each event fired and was undone, and the end of the run."""
 
     fired: dict[str, Instant] = field(default_factory=dict)
-    repeated: set[str] = field(default_factory=set)
-    """The events that have fired more than once."""
+    repetitions: dict[str, list[Instant]] = field(default_factory=dict)
+    """Id of an event with `every` → the times of all its occurrences so far."""
     undone: dict[str, Instant] = field(default_factory=dict)
     undo_due: dict[str, Instant] = field(default_factory=dict)
     """The scheduled end times of events with a duration (`for`), and of random fault injection."""
@@ -162,15 +167,25 @@ class EventTimes:
     """
     end: Instant | None = None
     _procedures: dict[str, Instant | None] = field(default_factory=dict)
-    """Id of a long-running event (`patch`) → the time at which it first completed, or None. `after`
+    """Id of a long-running event (`patch`) → the time at which it completed, or None. `after`
     is measured from that time.
     """
 
     def fire(self, id: str, at: Instant) -> None:
         """Record that an event fires."""
-        if id in self.fired:
-            self.repeated.add(id)
         self.fired.setdefault(id, at)
+
+    def repeat(self, id: str, at: Instant) -> str:
+        """Record that an event with `every` fires, and return the id of this occurrence."""
+        times = self.repetitions.setdefault(id, [])
+        times.append(at)
+        occurrence = format_occurrence_id(id, len(times))
+        self.fire(occurrence, at)
+        return occurrence
+
+    def list_first_firings(self) -> list[tuple[str, Instant]]:
+        """Return the id of each event that has fired, with the time of its first occurrence."""
+        return [(id, at) for id, at in self.fired.items() if _OCCURRENCE_SEPARATOR not in id]
 
     def undo(self, id: str, at: Instant) -> None:
         """Record that an event was undone."""
@@ -182,8 +197,7 @@ class EventTimes:
 
     def complete_procedure(self, id: str, at: Instant) -> None:
         """Record that a long-running event has completed."""
-        if self._procedures[id] is None:
-            self._procedures[id] = at
+        self._procedures[id] = at
 
     def get_reference_time(self, id: str) -> Instant | None:
         """Return the time at which an event fired or, if long-running, completed; None before.
@@ -208,6 +222,16 @@ class EventTimes:
             case AtEnd():
                 return self.end
 
+    def find_window_end(self, window: Between) -> Moment:
+        """Return the end of a window. Of a repeated event, that is the next occurrence."""
+        start, end = window.start, window.end
+        if not isinstance(end, AfterEvent) or end.id not in self.repetitions:
+            return end
+        # Delays are ignored, so that both ends of `loss + 5s..loss + 20s` mean one occurrence.
+        at = self.fired.get(start.id) if isinstance(start, AfterEvent) else self.resolve_time(start)
+        earlier = bisect_left(self.repetitions[end.id], at or 0)
+        return AfterEvent(format_occurrence_id(end.id, earlier + 1), end.delay)
+
     def window(self, window: Window | None) -> tuple[Instant | None, Instant | None]:
         """Return the start and end times of a window; each is None while it is unknown.
 
@@ -218,8 +242,8 @@ class EventTimes:
                 return 0, self.end
             case Finally():
                 return self.end, self.end
-            case Between(start, end):
-                return self.resolve_time(start), self.resolve_time(end)
+            case Between(start):
+                return self.resolve_time(start), self.resolve_time(self.find_window_end(window))
             case Throughout(id):
                 begin = self.began if id == NEMESIS else self.fired.get(id)
                 return begin, self.undone.get(id, self.end)
@@ -232,8 +256,8 @@ class EventTimes:
         match window:
             case Throughout(id):
                 return self.undo_due.get(id)
-            case Between(_, At() | AfterEvent() as end):
-                return self.resolve_time(end)
+            case Between(_, At() | AfterEvent()):
+                return self.resolve_time(self.find_window_end(window))
             case _:
                 return None
 
@@ -256,7 +280,8 @@ class EventTimes:
                 return id if self.get_reference_time(id) is None else None
             case Throughout(id):
                 return None if id in self.fired else id
-            case Between(start, end):
+            case Between(start):
+                end = self.find_window_end(part)
                 return self.find_awaited_event(start) or self.find_awaited_event(end)
             case _:
                 return None
