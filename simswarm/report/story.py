@@ -825,6 +825,8 @@ def describe_link_fault(record: TraceRecord) -> str:
     if record.get("latency"):
         jitter = f" ± {format_span(record.get('jitter'))}" if record.get("jitter") else ""
         effects.insert(0, f"+{format_span(record.get('latency'))}{jitter}")
+    elif record.get("jitter"):  # A delay can't be negative, so only the upper half applies.
+        effects.insert(0, f"up to +{format_span(record.get('jitter'))} of jitter")
     effects += describe_link_extras(record)
     scope = describe_affected_traffic(record)
     return f"links degrade{scope}, {' to '.join(ends)}: {', '.join(effects) or 'no loss or delay'}"

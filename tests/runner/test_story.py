@@ -117,6 +117,10 @@ def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
             "links degrade, m1 to 4 nodes: +80 ms ± 20 ms, 5% lost",
         ),
         (
+            ("", "network.link", {"sources": ("w1",), "targets": ("m1",), "jitter": 500_000_000}),
+            "links degrade, w1 to m1: up to +500 ms of jitter",
+        ),
+        (
             ("m1", "node.state", {"subject": "w1", "from": "ready", "to": "down", "message": "x"}),
             "w1 is down (x)",
         ),
