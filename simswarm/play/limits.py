@@ -22,7 +22,6 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, format_duration
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.model.specs import ServiceSpec, get_desired_task_count
-from simswarm.worlds.sim.distributions import Distribution, Exponential, Fixed, Quantiles, Uniform
 
 MAX_TASKS = 200
 """The most tasks that all services together may have.
@@ -65,7 +64,7 @@ def _build_limit_error(limit: str, hint: str) -> CommandError:
 
 def _check_periods(event: Event) -> None:
     if event.every is not None:
-        _require_period("'every'", _get_typical_value(event.every.period), MIN_EVENT_PERIOD)
+        _require_period("'every'", event.every.typical_period, MIN_EVENT_PERIOD)
     if event.docker is None:
         return
     if event.docker.retry is not None:
@@ -84,14 +83,6 @@ def _require_period(setting: str, period: Duration, minimum: Duration) -> None:
             f"limits {setting} to at least {format_duration(minimum)}",
             "a shorter period would stall the simulation",
         )
-
-
-def _get_typical_value(distribution: Distribution) -> Duration:
-    match distribution:
-        case Fixed(value) | Quantiles(p50=value) | Exponential(mean=value):
-            return value
-        case Uniform(low, high):
-            return (low + high) // 2
 
 
 def _check_task_count(playground: Playground, event: Event) -> None:

@@ -273,7 +273,7 @@ def _drop_later_events(scenario: Scenario, end: Instant) -> Scenario:
 
 def _get_start_time(event: Event) -> Instant:
     """Return the earliest time at which an event can fire."""
-    return event.every.start if event.every is not None else event.at or 0
+    return (event.every.start if event.every is not None else event.at) or 0
 
 
 def _get_referenced_id(event: Event) -> str | None:

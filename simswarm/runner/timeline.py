@@ -111,10 +111,10 @@ class Timeline:
     def _schedule_first_firing(self, planned: _PlannedEvent, trigger: At | Every) -> None:
         if isinstance(trigger, At):
             self._schedule_action(trigger.at, planned, FIRE)
+        elif trigger.start is not None:
+            self._schedule_action(trigger.start, planned, FIRE)
         else:
-            self._schedule_action(
-                trigger.start + self._draw_period(trigger.period, planned), planned, FIRE
-            )
+            self._schedule_action(self._draw_period(trigger.period, planned), planned, FIRE)
 
     def forget(self, number: int) -> None:
         """Discard an added event that has fired and needs no undoing, to free memory."""

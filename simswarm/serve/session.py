@@ -321,7 +321,8 @@ class Session:
     def inject(self, event: Event, at: Instant | None = None) -> None:
         """Inject a scenario event into the running simulation, immediately or at the time `at`.
 
-        A periodic event starts at its own start time, or immediately if that time has passed.
+        A periodic event first fires at its `start`, or immediately if that time has passed. Without
+        a `start`, it first fires one period from now.
         """
         self._resume_clock()
         while self.world.env.next_due() <= self.world.now:
@@ -329,7 +330,8 @@ class Session:
         now, number = self.now + 1, self._event_count
         timed: dict[str, object]
         if event.every is not None:
-            start = max(now, event.every.start)
+            start = event.every.start
+            start = now + event.every.typical_period if start is None else max(now, start)
             timed = {"every": event.every.model_copy(update={"start": start})}
         else:
             timed = {"at": max(now, at or 0), "after": None, "when": None}

@@ -65,7 +65,7 @@ def test_the_measured_value_is_the_worst_of_separate_events(within):
         ("nap", (15, 25), (11, 21)),
         ("tick..tick + 2s", (25,), (31,)),
         ("tick + 4s..tick + 6s", (21,), (25,)),
-        ("tick..tock", (27,), (23,)),
+        ("tick..tock", (27,), (23, 33)),
         ("tock..tick", (23,), (27,)),
         ("tick..25s", (26,), (24,)),
         ("12s..tick", (21,), (19,)),

@@ -20,7 +20,7 @@ def run_events(*events: str) -> simswarm.Run:
 
 
 def test_requests_need_no_setting_and_rotate_over_the_tasks():
-    run = run_events("{every: {period: 1s, start: 10s, times: 2}, request: {node: w1, port: 8080}}")
+    run = run_events("{every: {period: 1s, start: 11s, times: 2}, request: {node: w1, port: 8080}}")
     tasks = [record.get("answerer") for record in run.trace.records("traffic.response")]
     assert sorted(tasks) == ["web.1", "web.2"]
 

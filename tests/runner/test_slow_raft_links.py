@@ -19,7 +19,7 @@ cluster:
     raft: {{snapshot_interval: 5, log_entries_for_slow_followers: 1}}}}
 events:
   - {{at: 1s, docker: "service create --name m --replicas 400 --constraint node.labels.a==b web:1"}}
-  - {{every: {{period: 1s, start: 5s, times: 8}}, docker: node update --label-add n=1 m1}}
+  - {{every: {{period: 1s, start: 6s, times: 8}}, docker: node update --label-add n=1 m1}}
   - {{at: 20s, link: {{from: m1, to: w1, oneway: true, bandwidth: {bandwidth}}}}}
   - {{at: 21s, promote: w1}}
   - {{at: 40s, docker: --host m1 node update --label-add a=c m1}}

@@ -127,8 +127,9 @@ def test_every_repeats_so_many_times_or_until_a_moment():
     play = Play(
         note("a", every={"period": "2s", "times": 2}),
         note("b", every={"period": "3s", "start": "1s", "until": "8s"}),
+        note("c", every={"period": "3s", "start": "0s", "times": 1}),
     )
-    assert play.run(60) == [(2, "a"), (4, "a"), (4, "b"), (7, "b")]
+    assert play.run(60) == [(0, "c"), (1, "b"), (2, "a"), (4, "a"), (4, "b"), (7, "b")]
 
 
 def test_random_periods_come_from_the_seed_and_stay_in_their_range():

@@ -144,6 +144,7 @@ def test_injected_events_with_every_trigger_fire_and_replay(tmp_path):
         server.inject(id="up", when="services.web.running == 2", pause="w1", **{"for": "1s"})
         server.inject(after="up + 3s", pause="w2", **{"for": "1s"})
         server.inject(every={"period": "6s", "times": 2}, pause="w3", **{"for": "1s"})
+        server.inject(every={"period": "1m", "start": "1s", "times": 1}, note="at once")
         server.inject(when="time > 5", crash="m1")  # true at the start is no edge
         server.advance("20s")
         lines = server.get("/simswarm/trace?follow=0&kind=process.pause").splitlines()

@@ -315,7 +315,7 @@ def _select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
             case At(at):
                 return at
             case Every(start=start):
-                return start
+                return start or 0
             case AfterEvent(id, delay) if id in named:
                 return earliest(named[id]) + delay
         return 0

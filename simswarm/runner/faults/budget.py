@@ -170,7 +170,7 @@ class _OutageFinder:
             case At(at):
                 return at
             case Every(start=start):
-                return start
+                return start or 0
             case AfterEvent(id, delay) if id not in seen:
                 for other in self._events:
                     if other.id == id and other.patch is None:  # A patch has no fixed end time.

@@ -24,7 +24,7 @@ from simswarm.scenario.grammar.quantities import Flag, Positive
 from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.model import actions
 from simswarm.scenario.model.origin import SourceLocatedModel
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.time import MILLISECOND, Duration
 
 SHORTEST = MILLISECOND
 """The minimum period of a repeating event; a shorter period would stall the run."""
@@ -39,11 +39,11 @@ def _add_schema_constraints(schema: JsonSchema) -> None:
 
 
 class Every(ShorthandModel):
-    """A periodic trigger. It first fires one period after `start`."""
+    """A periodic trigger. It first fires at `start`, by default after one period."""
 
     short: ClassVar[str] = "period"
     period: Spread
-    start: Span = 0
+    start: Span | None = None
     until: Span | None = None
     times: Positive | None = None
 
@@ -55,6 +55,15 @@ class Every(ShorthandModel):
                 if typical < SHORTEST:
                     raise invalid("E105", "the period of an event must be at least 1ms")
         return period
+
+    @property
+    def typical_period(self) -> Duration:
+        """The median of the period."""
+        match self.period:
+            case Fixed(period) | Quantiles(p50=period):
+                return period
+            case Uniform(low, high):
+                return (low + high) // 2
 
 
 Trigger: TypeAlias = At | AfterEvent | Every | Condition
