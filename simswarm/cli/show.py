@@ -80,7 +80,8 @@ def print_run_story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
         if index in stops:
             _wait_for_prediction()
         if line.alarm:
-            print_detail(f"           ! {line.text}", style="yellow")
+            time = f"{line.time} " if line.is_timed else ""
+            print_detail(f"  {time:8} ! {line.text}", style="yellow")
             continue
         head = f"  {line.time}  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
@@ -110,6 +111,8 @@ def print_checks(run: Run) -> None:
     width = max([len(outcome.name) for outcome in run.expectations], default=0)
     for outcome in run.expectations:
         _print_verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
+        for quirk in outcome.quirks:
+            print_text(f"        known Docker behavior: {quirk}")
         if outcome.verdict == "fail" and outcome.line and run.scenario.file:
             print_text(f"        at {run.scenario.file}:{outcome.line}")
     for premise in run.unmet_premises:

@@ -80,6 +80,8 @@ class Line:
     """The time at which the outcome that `without_outcome` omits became known."""
     digits: int = 1
     """The number of decimal places with which the time is shown."""
+    is_timed: bool = False
+    """True if an alarm is printed with its time, like the other lines."""
 
     @property
     def time(self) -> str:
@@ -191,6 +193,7 @@ class Story:
             "task.message": self._services.on_message,
             "service.spec": self._services.on_spec,
             "service.update": self._services.on_update,
+            "update.stuck": self._on_stuck_update,
             "secret.delivered": self._secrets.on_record,
             "secret.removed": self._secrets.on_record,
             "secret.driver": self._on_secret_driver,
@@ -450,6 +453,15 @@ class Story:
     def _on_invariant_violation(self, record: TraceRecord) -> None:
         text = f"{record.get('name')} is violated: {record.get('message')}"
         insort(self.lines, Line(record.t, text, alarm=True), key=attrgetter("t"))
+
+    def _on_stuck_update(self, record: TraceRecord) -> None:
+        service, node = record.get("service"), record.get("assigned")
+        name = f"{service}.{record.get('slot') or node}"
+        fate = f"was sent to {node} and never started" if node else "never got a node"
+        if record.get("state") == "starting":
+            fate = f"was still starting when {node} was lost"
+        text = f"the update of {service} waits for {name}, which {fate}"
+        insort(self.lines, Line(record.t, text, alarm=True, is_timed=True), key=attrgetter("t"))
 
     def _on_secret_driver(self, record: TraceRecord) -> None:
         error, secret = record.get("message"), record.get("secret")

@@ -32,12 +32,14 @@ from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.single_requests import SingleRequests
+from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.state.waits import find_awaited_lost_tasks
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.grammar.variables import RESOLVES
@@ -48,6 +50,7 @@ from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.sim.world import World
 
@@ -81,6 +84,8 @@ class Simulation:
         self._uses_time = depends_on_time(scenario)
         self._next_wakeup: Instant | None = None
         self._injections = 0
+        self._lost_tasks: set[str] = set()
+        """The ids of the tasks that have an `update.stuck` record."""
         self._image_steps = ImageSteps()
         self._monitor = Monitor(self._uptime, self._on_violation) if checks_invariants else None
         commits = self._monitor.commits if self._monitor else CommitTracker()
@@ -226,7 +231,27 @@ class Simulation:
         self.view.data.on_committed()
         if self.outcome is not None:
             self.outcome.on_committed(changes)
+        for service in self.view.committed.services.values():
+            if service.updating:
+                self._record_stuck_update(service)
         self._schedule_evaluation()
+
+    def _record_stuck_update(self, service: ServiceFacts) -> None:
+        """Write a trace record when an update begins to wait for a task that will never run."""
+        lost = find_awaited_lost_tasks(self.view, service)
+        if not lost or any(task.id in self._lost_tasks for task in lost):
+            return
+        task = lost[0]
+        self._lost_tasks.add(task.id)
+        self._world.observe(
+            "",
+            "update.stuck",
+            task=task.id,
+            service=service.name,
+            slot=task.slot or None,
+            assigned=self.view.committed.node_names.get(task.node_id),
+            state=STATE_NAMES[task.status.state],
+        )
 
     def _clear_committed_swarm_state(self) -> None:
         committed = self.view.committed

@@ -152,6 +152,7 @@ def _describe_failures(run: Run) -> Iterator[str]:
         if expectation.verdict != "pass":
             where = f"  (line {expectation.line})" if expectation.line else ""
             yield f"{expectation.verdict}  {expectation.name}: {expectation.message}{where}"
+            yield from (f"      known Docker behavior: {quirk}" for quirk in expectation.quirks)
     for premise in run.unmet_premises:
         where = f"  (line {premise.line})" if premise.line else ""
         yield f"undecided  {premise.name}: {premise.advice}{where}"

@@ -184,7 +184,10 @@ def test_containers_that_do_not_really_run_keep_a_service_from_converging(stage)
     stage.look()
     outcome = stage.end(30)
     assert outcome.verdict == "fail"
-    assert outcome.message == "not converged (web 0/1) within 20 s"
+    assert outcome.message == (
+        "not converged (web 0/1) within 20 s; waits for web.1, which is running on w1 according "
+        "to the managers, but has no healthy container"
+    )
     assert outcome.measured is None
 
 
@@ -410,7 +413,9 @@ def test_an_update_that_ends_otherwise_fails_and_says_how(stage):
     stage.expect(update={"service": "web", "state": "completed", "within": "30s"})
     stage.deploy(1, update_status=UpdateStatus(UpdateState.PAUSED, started_at=1))
     stage.look()
-    assert stage.end(40).message == "paused instead of completed within 30 s"
+    assert stage.end(40).message == (
+        "paused instead of completed within 30 s; waits for an operator to resume or roll back web"
+    )
 
 
 def test_downtime_is_the_longest_span_without_a_healthy_container(stage):

@@ -76,6 +76,8 @@ class ExpectationResult(Value, frozen=True):
     """True if the services stayed converged after the event, so `measured` is not a recovery."""
     overlaps_update: bool = False
     """True if the measurement began during an update that had started before the event."""
+    quirks: tuple[str, ...] = ()
+    """The names of the known behaviors of Docker that kept Swarm waiting at a missed deadline."""
 
 
 class ExpectationChecker:

@@ -25,11 +25,13 @@ from simswarm.runner.expectations.checker import (
     format_duration_limit,
     seconds,
 )
+from simswarm.runner.expectations.missed_deadline import add_waits
 from simswarm.runner.expectations.rounding import format_seconds_near_limit
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.shortages import NOT_RESTARTED, explain_forgotten_tasks
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.state.waits import Wait, find_service_wait
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.model.expect import Expectation
@@ -138,6 +140,12 @@ class StabilityTracker:
             parts.append("a node that can reach the leader is not ready yet")
         return ", ".join(parts) or "not stable for the entire monitoring period"
 
+    def find_waits(self) -> list[Wait]:
+        """Return what each service that hasn't settled is waiting for, as far as that is known."""
+        view, selected = self._view, self._get_selected_services() or ()
+        unsettled = (service for service in selected if not view.is_settled(service))
+        return [wait for service in unsettled if (wait := find_service_wait(view, service))]
+
     def describe_hidden_wait(self) -> str:
         """Return what convergence waits for although all tasks run, or an empty string."""
         view, selected = self._view, self._get_selected_services() or ()
@@ -225,6 +233,8 @@ class ConvergedChecker(EventuallyChecker):
         self._undisturbed_until: Instant | None = None
         """The time of the verdict, if the services had stayed converged since the event."""
         self._remarks: list[str] = []
+        self._waits: list[Wait] = []
+        """The waits that kept the services from meeting the deadline."""
         self._earlier_updates: list[str] = []
         """The services whose update began before the event, and was in progress at the start."""
         self._doubt = ""
@@ -325,7 +335,7 @@ class ConvergedChecker(EventuallyChecker):
                 "the services stayed converged after the event "
                 f"(never disturbed up to {seconds(self._undisturbed_until)})"
             )
-        return replace(outcome, message="; ".join(parts))
+        return add_waits(replace(outcome, message="; ".join(parts)), self._waits)
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the services' convergence time, once the monitoring period has passed."""
@@ -374,6 +384,7 @@ class ConvergedChecker(EventuallyChecker):
             self.decide("undecided", now, "there is no service that could converge")
         else:
             self._remarks = self._span.describe_outdated_tasks()
+            self._waits = self._span.find_waits()
             super().on_deadline_missed(now)
 
     def describe_failure(self) -> str:

@@ -5,8 +5,8 @@ They complement the invariants in `check/`, which define what a swarm must never
     run: the checks observe ──> last event ──> settling phase: until every check is satisfied
 
 They are enabled by `x-outcome: checked` in a scenario, and in every swarm hunt. `base` defines the
-base class, `checks` lists all checks and runs the settling phase, `quirks` lists the Docker
-behaviors that are exempt, and `disturbances` finds the fault-free periods. The checks are in:
+base class, `checks` lists all checks and runs the settling phase, and `disturbances` finds the
+fault-free periods. The Docker behaviors in `runner/quirks.py` are exempt. The checks are in:
 
     network      gossip membership, routing tables, requests to services
     operations   updates, jobs, drains, rotations and role changes finish

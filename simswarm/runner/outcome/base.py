@@ -11,7 +11,7 @@ from simswarm.check.invariant import Invariant
 from simswarm.check.monitor import Monitor
 from simswarm.runner.client import Exchange
 from simswarm.runner.outcome.disturbances import Disturbances
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant

@@ -76,6 +76,8 @@ def serialize_expectation(outcome: ExpectationResult) -> Json:
         del entry["undisturbed"]
     if not outcome.overlaps_update:
         del entry["overlaps_update"]
+    if quirks := entry.pop("quirks"):
+        entry["quirks"] = list(quirks)
     return entry
 
 

@@ -90,6 +90,8 @@ class ServiceFacts:
     """The state of the latest update, or of its rollback if Swarm has overwritten that state with
     `completed`. Empty if the service has no update status.
     """
+    deleted_before_start: dict[str, Task] = field(default_factory=dict)
+    """The tasks with the current spec that were deleted before they ran, by id."""
 
     @property
     def name(self) -> str:
@@ -212,8 +214,8 @@ class CommittedState:
     """Each service and constraint so far that has named an IP address or an unknown node ID."""
     nodes_without_address: dict[str, str] = field(default_factory=dict)
     """Network name → the first node that has started a task without having an address in it."""
-    _node_ids: set[str] = field(default_factory=set)
-    """The IDs of all nodes so far, including removed nodes."""
+    node_names: dict[str, str] = field(default_factory=dict)
+    """Node id → name, for all nodes so far, including removed nodes."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     images: dict[str, None] = field(default_factory=dict)
@@ -381,6 +383,8 @@ class CommittedState:
             tasks = list(facts.tasks.values())
             for task in tasks:
                 self._update_service_counters(facts, task, -1)
+            if service.spec != facts.service.spec:
+                facts.deleted_before_start.clear()
             facts.service = service
             for task in tasks:
                 self._update_service_counters(facts, task, 1)
@@ -393,11 +397,11 @@ class CommittedState:
         self.secret_files.update(dict.fromkeys(facts.secrets_by_file))
         for text in service.spec.task.placement.constraints:
             key, _, value = split_constraint(text)
-            if key == "node.ip" or (key == "node.id" and value.lower() not in self._node_ids):
+            if key == "node.ip" or (key == "node.id" and value.lower() not in self.node_names):
                 self.foreign_constraints[service.spec.name, text] = None
 
     def _on_node(self, node: Node, *, deleted: bool) -> None:
-        self._node_ids.add(node.id)
+        self.node_names[node.id] = node.name
         self.labels.update(dict.fromkeys(node.spec.labels))
         known = self.nodes.get(node.id)
         facts = known or NodeFacts(node)
@@ -452,6 +456,8 @@ class CommittedState:
             if not deleted:
                 service.tasks[task.id] = task
                 self._update_service_counters(service, task, 1)
+            elif task.status.state < TaskState.RUNNING and task.spec == service.service.spec.task:
+                service.deleted_before_start[task.id] = task
         if old is None and not deleted:
             self.slot_names[self.slot_name(task)] = None
             container = task.spec.container

@@ -11,7 +11,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import STATE_NAMES, Network, Task, TaskState
 
-_ENDED = {
+ENDED = {
     TaskState.COMPLETE: "has ended",
     TaskState.FAILED: "has failed",
     TaskState.REJECTED: "was rejected",
@@ -39,7 +39,7 @@ def format_unfinished_update_notes(view: ClusterView) -> list[str]:
     for name, service in sorted(view.committed.services_by_name.items()):
         is_rollback = service.update_outcome == "rollback_started"
         unplaced = [
-            f": {_format_name(view, service, task)} {_describe_state(view, task, {})}"
+            f": {format_name(view, service, task)} {describe_state(view, task, {})}"
             for task in service.tasks.values()
             if task.status.state is TaskState.PENDING and task.status.error
             if task.desired_state <= TaskState.RUNNING
@@ -96,39 +96,43 @@ def _collect_node_causes(trace: Iterable[TraceRecord]) -> dict[str, str]:
 
 def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[str, str]) -> str:
     """Explain why a service's first missing replica isn't running, and count the other ones."""
-    slots: dict[tuple[int, str], list[Task]] = {}
-    for task in sorted(
-        service.tasks.values(), key=lambda candidate: view.committed.times[candidate.id].created
-    ):
-        if task.desired_state is not TaskState.REMOVE:
-            node = view.committed.node_name(task.node_id) if service.is_per_node else ""
-            slots.setdefault((task.slot, node), []).append(task)
-    eligible: set[str] = set()
-    if service.is_per_node:
-        # A node that is down or drained is not expected to run a task.
-        nodes = view.committed.nodes.values()
-        eligible = {facts.node.name for facts in nodes if facts.is_eligible(service)}
-        slots = {place: tasks for place, tasks in slots.items() if place[1] in eligible}
     idle = [
-        tasks for _, tasks in sorted(slots.items()) if _is_slot_unserved(view, service, tasks[-1])
+        tasks for tasks in list_slots(view, service) if is_slot_unserved(view, service, tasks[-1])
     ]
+    nodes = view.committed.nodes.values()
     parts = [] if view.has_working_leader() else ["there is no leader"]
     if idle:
         *earlier, newest = idle[0]
-        summary = f"{_format_name(view, service, newest)} {_describe_state(view, newest, causes)}"
-        if earlier and earlier[-1].status.state in _ENDED and not newest.status.error:
-            summary += f", the previous task {_describe_state(view, earlier[-1], causes)}"
+        summary = f"{format_name(view, service, newest)} {describe_state(view, newest, causes)}"
+        if earlier and earlier[-1].status.state in ENDED and not newest.status.error:
+            summary += f", the previous task {describe_state(view, earlier[-1], causes)}"
         parts.append(summary)
         if _may_be_forgotten(service, newest):
             parts.append(describe_forgotten_task(service.name))
         if idle[1:]:
             others = plural(len(idle) - 1, "other task doesn't", "other tasks don't")
             parts.append(f"{others} run either")
-    elif service.is_per_node and not eligible:
+    elif service.is_per_node and not any(facts.is_eligible(service) for facts in nodes):
         parts.append("no ready, active node satisfies the service's constraints")
     elif service.is_per_node and service.is_job and not service.wanted:
         parts.append("Swarm doesn't run a global job on a node that becomes eligible later")
     return "; ".join(parts) or "the managers haven't created the remaining tasks yet"
+
+
+def list_slots(view: ClusterView, service: ServiceFacts) -> list[list[Task]]:
+    """Return the tasks of each slot, oldest first. A global service has a slot on each node."""
+    committed = view.committed
+    slots: dict[tuple[int, str], list[Task]] = {}
+    for task in sorted(service.tasks.values(), key=lambda task: committed.times[task.id].created):
+        if task.desired_state is not TaskState.REMOVE:
+            node = committed.node_name(task.node_id) if service.is_per_node else ""
+            slots.setdefault((task.slot, node), []).append(task)
+    if service.is_per_node:
+        # A node that is down or drained is not expected to run a task.
+        nodes = committed.nodes.values()
+        eligible = {facts.node.name for facts in nodes if facts.is_eligible(service)}
+        slots = {place: tasks for place, tasks in slots.items() if place[1] in eligible}
+    return [tasks for _, tasks in sorted(slots.items())]
 
 
 def explain_forgotten_tasks(service: ServiceFacts) -> str:
@@ -147,7 +151,7 @@ def _may_be_forgotten(service: ServiceFacts, task: Task) -> bool:
     return is_outdated and task.desired_state < TaskState.SHUTDOWN
 
 
-def _is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> bool:
+def is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> bool:
     """Return True if a slot's newest task is neither healthy nor a completed job task."""
     state = task.status.state
     if service.is_job and state is TaskState.COMPLETE:
@@ -156,9 +160,9 @@ def _is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> b
     return state is not TaskState.RUNNING or container is None or not container.healthy
 
 
-def _format_name(view: ClusterView, service: ServiceFacts, task: Task) -> str:
+def format_name(view: ClusterView, service: ServiceFacts, task: Task) -> str:
     """Return a task's name in the form that `simswarm explain` accepts."""
-    place = view.committed.node_name(task.node_id) if service.is_per_node else task.slot
+    place = view.committed.node_names.get(task.node_id, "") if service.is_per_node else task.slot
     return f"{service.name}.{place}"
 
 
@@ -171,13 +175,13 @@ def find_exhausted_network(view: ClusterView, task: Task) -> Network | None:
     return view.committed.find_full_network(needed)
 
 
-def _describe_state(view: ClusterView, task: Task, causes: Mapping[str, str]) -> str:
+def describe_state(view: ClusterView, task: Task, causes: Mapping[str, str]) -> str:
     """Describe a task's state: `has failed on w1 (task: non-zero exit (1))`."""
     status, node = task.status, view.committed.node_name(task.node_id)
     why = status.error or causes.get(task.id, "")
     if status.state is TaskState.NEW and (network := find_exhausted_network(view, task)):
         why = f"network {network.spec.name} has no free address"
-    state = _ENDED.get(status.state, f"is {STATE_NAMES[status.state]}")
+    state = ENDED.get(status.state, f"is {STATE_NAMES[status.state]}")
     state += f" on {node}" if node else ""
     if status.state is TaskState.RUNNING:
         return f"{state} according to the managers, but has no healthy container"

@@ -110,6 +110,11 @@ class ClusterView:
         """The time from which the managers are known to disagree on the committed log, or None."""
         return None if self._monitor is None else self._monitor.logs_diverged_at
 
+    def find_simulated_node(self, name: str) -> Node | None:
+        """Return the daemon of a machine, or None if it is down or isn't simulated."""
+        host = self._world.hosts.get(name)
+        return host.node if isinstance(host, Host) and isinstance(host.node, Node) else None
+
     def gossip_tables(self, name: str) -> NodeNetworks | None:
         """Return a node's routing tables, or None if they are unavailable.
 
@@ -215,11 +220,12 @@ class ClusterView:
         for name in self.committed.removed:
             count -= self.truth.count_healthy_on_node(service.name, name)
         for facts in self.committed.not_ready.values():
-            if facts.is_down and not self._can_reach_leader(facts.node.name):
+            if facts.is_down and not self.can_reach_leader(facts.node.name):
                 count -= self.truth.count_healthy_on_node(service.name, facts.node.name)
         return count
 
-    def _can_reach_leader(self, name: str) -> bool:
+    def can_reach_leader(self, name: str) -> bool:
+        """Return True if a node is a running member, and can exchange messages with the leader."""
         leader = self.truth.leader
         is_member = self.truth.is_up(name) and name not in self.truth.left
         return (
@@ -245,7 +251,7 @@ class ClusterView:
         if not (self._world.has_network_faults or truth.down or truth.paused):
             return []
         members = self.members
-        connected = [name for name in members if self._can_reach_leader(name)]
+        connected = [name for name in members if self.can_reach_leader(name)]
 
         def sends_heartbeats(name: str) -> bool:
             if name in members:
@@ -279,7 +285,7 @@ class ClusterView:
         known = self.committed
         for facts in known.not_ready.values():
             name = facts.node.name
-            if known.find_node(name) is facts and self._can_reach_leader(name):
+            if known.find_node(name) is facts and self.can_reach_leader(name):
                 return name
         return None
 
@@ -295,7 +301,7 @@ class ClusterView:
             for facts in known.not_ready.values()
             if facts.is_down
             and known.find_node(facts.node.name) is facts
-            and self._can_reach_leader(facts.node.name)
+            and self.can_reach_leader(facts.node.name)
         ]
         return min([*self.truth.booting, *reconnecting, *known.old_tasks.values()], default="")
 
@@ -306,16 +312,14 @@ class ClusterView:
         counts, because it may be the command's own or hold it up.
         """
         name = self.truth.leader
-        host = self._world.hosts.get(name)
-        if not isinstance(host, Host) or not isinstance(host.node, Node):
-            return ""
-        leader = host.node.manager
+        node = self.find_simulated_node(name)
+        leader = None if node is None else node.manager
         if leader is None:
             return ""
         reasons = [
             f"{node} counted as ready although its session had expired"
             for node in find_expired_ready_nodes(leader)
-            if self._can_reach_leader(node)  # Other nodes needn't be ready.
+            if self.can_reach_leader(node)  # Other nodes needn't be ready.
         ]
         if leader.store.is_wedged():
             reasons.append(f"{name}'s store was stalled")
@@ -336,12 +340,8 @@ class ClusterView:
 
     def find_members_without_manager(self) -> list[str]:
         """Return the Raft members whose simulated daemon is up, but runs no manager."""
-        hosts = {name: self._world.hosts.get(name) for name in self.members}
-        return [
-            name
-            for name, host in hosts.items()
-            if isinstance(host, Host) and isinstance(host.node, Node) and host.node.manager is None
-        ]
+        nodes = {name: self.find_simulated_node(name) for name in self.members}
+        return [name for name, node in nodes.items() if node is not None and node.manager is None]
 
     def reaches_quorum(self, name: str) -> bool:
         """Return True if a manager is up and can talk to a quorum."""

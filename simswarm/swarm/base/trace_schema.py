@@ -454,6 +454,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "an event of the scenario fired (`remark` where it had less effect than asked), or was"
             " undone after its `for` (`undone` is true)",
         ),
+        Kind(
+            "update.stuck",
+            "task service slot assigned state",
+            "a simulated update waits for a task that was shut down or deleted before it ran, and "
+            "whose end no node reports; `assigned` is a node or null, `state` its last state",
+        ),
         Kind("expect", "name verdict message", "an expectation was decided"),
         Kind("invariant", "name verdict message", "an invariant was violated"),
     ),

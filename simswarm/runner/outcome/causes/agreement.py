@@ -16,7 +16,7 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.causes.containers import describe_machine
 from simswarm.runner.outcome.causes.quiescence import QUIESCENCE_KINDS, QuiescenceTracker
 from simswarm.runner.outcome.causes.tracked_tasks import TaskTrackingCheck, TrackedTask
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.causes.tracked_tasks import TaskTrackingCheck, TrackedTask
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base.engine import ContainerConfig, ContainerFile, ContainerMount
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.base.values import labels, replace

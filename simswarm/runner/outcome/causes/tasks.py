@@ -19,7 +19,7 @@ from simswarm.check.swarm.deadlines import NEVER
 from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.causes.containers import build_expected_config
 from simswarm.runner.outcome.causes.tracked_tasks import TaskTrackingCheck, TrackedTask
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant

@@ -20,7 +20,7 @@ import msgspec
 from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.network.disturbances import collect_gossip_tables
 from simswarm.runner.outcome.network.group import GossipSplitDetector, find_ready_nodes
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state import gossip_tables as facts
 from simswarm.runner.state.gossip_tables import Fact
 from simswarm.runner.state.ground_truth import Container

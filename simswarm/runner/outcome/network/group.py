@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import OutcomeCheck, RunContext
 from simswarm.runner.outcome.network.disturbances import collect_gossip_tables, have_compatible_keys
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.networkdb import NodeState

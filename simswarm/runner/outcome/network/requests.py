@@ -19,7 +19,7 @@ from simswarm.runner.outcome.network.expected import (
     ExpectedTables,
     get_overlay_attachments,
 )
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.gossip_tables import (
     build_task_facts,
     get_ip_address,

@@ -9,7 +9,7 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.disturbances import find_leaving_nodes
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, State, Verdict, evaluate_goal
 from simswarm.runner.outcome.operations.machines import Machines
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import (

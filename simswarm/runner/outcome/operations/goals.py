@@ -16,7 +16,7 @@ from typing import NamedTuple
 from simswarm.check.swarm.committed_history import compute_max_timer_delay
 from simswarm.runner.outcome.base import SETTLING_LIMIT, OutcomeCheck, RunContext
 from simswarm.runner.outcome.operations.machines import Machines
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 
 MARGIN: Duration = 2 * MINUTE

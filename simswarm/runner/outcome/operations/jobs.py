@@ -20,7 +20,7 @@ from simswarm.runner.outcome.operations.obstacles import (
     TaskGoalCheck,
     may_not_be_restarted,
 )
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import Task, TaskState

@@ -17,9 +17,10 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.operations.durations import FOREVER, Durations, compute_durations
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, Verdict
 from simswarm.runner.outcome.operations.machines import Machines
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.addresses import count_free_addresses, count_usable_addresses
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.stuck_tasks import awaits_network_name
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import replace
@@ -225,7 +226,7 @@ class TaskGoalCheck(GoalCheck):
             ):
                 return Verdict.NOT_EVALUATED
             return self._quirks.get(task.id)
-        if state == TaskState.STARTING and self._awaits_network_name(task):
+        if awaits_network_name(self.view, task):
             return Quirk.OLD_NETWORK_KEEPS_ITS_NAME
         return None
 
@@ -352,15 +353,6 @@ class TaskGoalCheck(GoalCheck):
         ]
         own = 2  # the service's virtual address, and the task's
         return count_free_addresses(network, holders) < own
-
-    def _awaits_network_name(self, task: Task) -> bool:
-        """Return True if a removed network on the task's node blocks a new one of that name."""
-        known = self.view.committed
-        copies = self.view.truth.network_copies.get(known.node_name(task.node_id), ())
-        names = [
-            known.removed_networks[id].spec.name for id in copies if id in known.removed_networks
-        ]
-        return any(network.name in names for network in task.networks)
 
 
 def _count_resources(resources: Iterable[GenericResource], kind: str) -> int:

@@ -9,7 +9,7 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.operations.goals import Goal, State, Verdict, evaluate_goal
 from simswarm.runner.outcome.operations.machines import Machine, Machines
 from simswarm.runner.outcome.operations.obstacles import TaskGoalCheck
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Availability

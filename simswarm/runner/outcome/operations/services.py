@@ -13,7 +13,7 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.operations.goals import Goal, State, Verdict
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.operations.obstacles import TaskGoalCheck, may_not_be_restarted
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Replicated

@@ -17,14 +17,18 @@ from simswarm.runner.outcome.base import RunContext
 from simswarm.runner.outcome.operations.goals import Goal, State, Verdict
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.operations.obstacles import TaskGoalCheck
-from simswarm.runner.outcome.quirks import Quirk
-from simswarm.runner.state.committed import NodeFacts, ServiceFacts
+from simswarm.runner.quirks import Quirk
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.stuck_tasks import (
+    are_new_ports_hidden,
+    find_outdated_tasks,
+    find_updatable_tasks,
+    is_lost,
+)
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.defaults import OLD_TASK_TIMEOUT, UPDATE_MONITOR
 from simswarm.swarm.model.objects import Service, Task, TaskState, UpdateState
-from simswarm.swarm.model.specs import Availability, UpdateConfig, UpdateOrder
+from simswarm.swarm.model.specs import UpdateConfig, UpdateOrder
 from simswarm.swarm.store import Change
 
 _PAUSED = (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED)
@@ -52,7 +56,7 @@ class UpdatesFinish(TaskGoalCheck):
         super().on_committed(changes)
         for id in tuple(self._global):
             facts = self.view.committed.services.get(id)
-            if facts is not None and not any(self._find_updatable_tasks(facts)):
+            if facts is not None and not any(find_updatable_tasks(self.view, facts)):
                 self._stuck.setdefault(id, Quirk.GLOBAL_UPDATE_WITHOUT_TASKS)
             if facts is None or not facts.updating:
                 del self._global[id]
@@ -85,9 +89,7 @@ class UpdatesFinish(TaskGoalCheck):
         facts = self.view.committed.services.get(task.service_id)
         if facts is None or task.spec != facts.service.spec.task:
             return
-        if is_deleted and state < TaskState.RUNNING:
-            self._stuck.setdefault(task.service_id, Quirk.UPDATE_AWAITS_LOST_TASK)
-        elif state > TaskState.RUNNING and is_desired(task):
+        if state > TaskState.RUNNING and is_desired(task):
             self._failing.add(task.service_id)
         elif old is not None and old.desired_state == TaskState.READY < task.desired_state:
             times = self.view.committed.times.get(task.id)
@@ -109,56 +111,27 @@ class UpdatesFinish(TaskGoalCheck):
                 yield Goal((id, service.spec_version), state, time_needed)
 
     def _evaluate_update(self, facts: ServiceFacts, machines: Machines) -> State:
-        service, outdated = facts.service, self._find_outdated_tasks(facts)
+        service, outdated = facts.service, find_outdated_tasks(self.view, facts)
         if get_update_state(service) in _PAUSED or not (facts.updating or outdated):
             return Verdict.REACHED
         for task in facts.tasks.values():
             if task.spec == service.spec.task and (
                 obstacle := self.find_task_obstacle(task, machines)
             ):
-                is_lost = obstacle is Verdict.NOT_EVALUATED and not is_desired(task)
-                return Quirk.UPDATE_AWAITS_LOST_TASK if is_lost else obstacle
+                return Quirk.UPDATE_AWAITS_LOST_TASK if is_lost(self.view, task) else obstacle
         if service.id in self._stuck:
             return self._stuck[service.id]
+        if facts.deleted_before_start:
+            return Quirk.UPDATE_AWAITS_LOST_TASK
         if facts.updating:
             kind = "update" if get_update_state(service) == UpdateState.UPDATING else "rollback"
             return f"the {kind} of {facts.name} hasn't finished"
-        if all(_has_only_old_placement_and_ports(task, service) for task in outdated):
+        if are_new_ports_hidden(self.view, facts):
             return Quirk.NEW_PLACEMENT_HIDES_NEW_PORTS
         configs = filter(None, (service.spec.update, service.spec.rollback))
         if service.id in self._failing and any(c.order == UpdateOrder.START_FIRST for c in configs):
             return Verdict.NOT_EVALUATED  # old tasks stay while the new ones fail
         return f"task {outdated[0].name} has an outdated spec, but no update is in progress"
-
-    def _find_updatable_tasks(self, facts: ServiceFacts) -> Iterator[Task]:
-        """Yield the active tasks that the updater considers."""
-        nodes = self.view.committed.nodes
-        for task in filter(is_desired, facts.tasks.values()):
-            node = nodes.get(task.node_id)
-            if not facts.is_per_node or (
-                _is_node_up_and_active(node) and _meets_constraints(node, facts)
-            ):
-                yield task
-
-    def _find_outdated_tasks(self, facts: ServiceFacts) -> list[Task]:
-        return [
-            task
-            for task in self._find_updatable_tasks(facts)
-            if not facts.is_current(task) or self._is_misplaced(task, facts)
-        ]
-
-    def _is_misplaced(self, task: Task, facts: ServiceFacts) -> bool:
-        """Return True if a task's node violates constraints that were added to its service later.
-
-        Nodes with generic resources are excluded, because the constraint enforcer of old engine
-        versions may overlook them.
-        """
-        node = self.view.committed.nodes.get(task.node_id)
-        if node is None or task.spec.placement == facts.service.spec.task.placement:
-            return False
-        description = node.node.description
-        is_plain = description is not None and not description.resources.generic
-        return is_plain and _is_node_up_and_active(node) and not _meets_constraints(node, facts)
 
     def _compute_time_limit(self, facts: ServiceFacts) -> Duration:
         """Return the time that the remainder of an update may take.
@@ -173,30 +146,10 @@ class UpdatesFinish(TaskGoalCheck):
         at_once = config.parallelism or max(slots, 1)
         monitor = UPDATE_MONITOR if config.monitor is None else config.monitor
         durations = self.compute_service_durations(facts)
-        rounds = -(-len(self._find_outdated_tasks(facts)) // at_once) + 1
+        rounds = -(-len(find_outdated_tasks(self.view, facts)) // at_once) + 1
         return (
             rounds * (durations.stop + durations.start)
             + -(-slots // at_once) * config.delay
             + max(monitor, config.delay + SECOND)
             + durations.restart_delay
         )
-
-
-def _has_only_old_placement_and_ports(task: Task, service: Service) -> bool:
-    wanted = service.spec.task
-    return (
-        task.spec != wanted
-        and task.spec == replace(wanted, placement=task.spec.placement)
-        and task.endpoint_spec != service.spec.endpoint
-    )
-
-
-def _is_node_up_and_active(node: NodeFacts | None) -> bool:
-    if node is None or node.is_down:
-        return False
-    return node.node.spec.availability == Availability.ACTIVE
-
-
-def _meets_constraints(node: NodeFacts | None, facts: ServiceFacts) -> bool:
-    constraints = facts.service.spec.task.placement.constraints
-    return node is not None and satisfies(constraints, node.node)

@@ -31,8 +31,8 @@ from simswarm.check.swarm.committed_history import SlotKey, get_slot_key, is_des
 from simswarm.check.swarm.orchestration import EPSILON
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import RunContext
-from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.outcome.work.timed import REACTION_TIME, TimedCheck
+from simswarm.runner.quirks import Quirk
 from simswarm.swarm.base import engine
 from simswarm.swarm.base.effects import (
     Call,

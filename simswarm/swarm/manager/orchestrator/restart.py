@@ -248,6 +248,10 @@ class RestartSupervisor:
     def is_pending(self, task_id: str) -> bool:
         return task_id in self._pending
 
+    def is_awaiting_old_task(self, task_id: str) -> bool:
+        """Return True if a task's start is delayed until its predecessor has stopped."""
+        return task_id in self._pending and bool(self._pending[task_id].old_id)
+
     def on_task(self, task: Task) -> None:
         """Resume the pending starts that were waiting for this task to stop."""
         if task.id in self._by_old and task.status.state > TaskState.RUNNING:

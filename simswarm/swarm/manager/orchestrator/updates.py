@@ -339,6 +339,10 @@ class UpdateSupervisor:
         """True if any update has a pending write."""
         return bool(self._actions)
 
+    def find_update(self, service_id: str) -> RollingUpdate | None:
+        """Return a service's update or rollback, or None if none is running."""
+        return self._runs.get(service_id)
+
     # ── called within a write ────────────────────────────────────────────────────────────────
 
     def update(self, tx: Tx, service: Service, slots: Sequence[Slot]) -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from simswarm.runner.outcome.quirks import Quirk
+from simswarm.runner.quirks import Quirk
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[2]
 
 
 def test_the_table_equals_the_enum():

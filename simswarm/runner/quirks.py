@@ -1,10 +1,13 @@
-"""Lists the known Docker bugs and limitations that exempt a swarm from an outcome check."""
+"""Lists the known bugs and limitations of Docker that simswarm reproduces.
+
+A missed deadline names the quirk that caused it, and the outcome checks exempt all of them.
+"""
 
 from enum import Enum
 
 
 class Quirk(Enum):
-    """A known Docker behavior that violates an outcome check. The value is (effect, source)."""
+    """A surprising, but known behavior of Docker. The value is (effect, source)."""
 
     def __init__(self, effect: str, source: str) -> None:
         self.effect, self.source = effect, source
