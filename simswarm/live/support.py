@@ -52,6 +52,7 @@ LIVE_ACTIONS = filter_action_keys(
     )
 )
 UNSUPPORTED_SETTINGS = {
+    "digests": "a live swarm has no registry, so it can't pin digests",
     "requests": "a live swarm receives requests only from `traffic`",
     "long_timers": "the timers of a live swarm can't be shortened",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",

@@ -252,7 +252,7 @@ class ScenarioContext:
         host = parse(action.command).host
         self.node = scenario.cluster.nodes_by_hostname.get(host, host) if host else host
         """The node that `--host` names, if the command has that flag."""
-        self.registry = build_digest_lookup(world)
+        self.registry = build_digest_lookup(world, scenario)
 
     @property
     def now(self) -> Instant:

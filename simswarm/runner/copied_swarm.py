@@ -192,7 +192,7 @@ class CopiedSwarm:
         known, container = self._world.images.services.get(spec.name), spec.task.container
         if known is None or known.matches(container.image, container.command + container.args):
             return
-        if known.without_failures() != known.behaviour:
+        if known.has_failures:
             self.warnings.append(
                 f"{spec.name} fails at every start in the real swarm; the copy assumes that "
                 "its new image or command fixes the failure"

@@ -110,7 +110,7 @@ class EventExecutor:
         self._random_faults = scenario.drawn_events
         self._images = ImageEventHandler(world, scenario)
         self._image_steps = image_steps
-        self._registry = build_digest_lookup(world)
+        self._registry = build_digest_lookup(world, scenario)
         self._number = 0
         """The index of the current event in the file."""
         self._firing = Firing()

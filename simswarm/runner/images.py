@@ -13,15 +13,16 @@ from simswarm.docker.client.pinning import DigestLookup
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.node_images import shorten_id
 from simswarm.worlds.sim.world import World
 
 
-def build_digest_lookup(world: World) -> DigestLookup | None:
-    """Return the function that resolves tags to digests; None live, where there is no registry."""
-    return world.registry.resolve_digest if isinstance(world, World) else None
+def build_digest_lookup(world: World, scenario: Scenario) -> DigestLookup | None:
+    """Return the function that resolves image tags to digests, or None if digests aren't pinned."""
+    return world.registry.resolve_digest if scenario.pins_digests else None
 
 
 class ImageEventHandler:
@@ -59,6 +60,7 @@ class ImageEventHandler:
 
     def push(self, action: actions.Push) -> str:
         """Point tags at new image versions, and return a description for the trace."""
+        self._require_digests("push")
         described = []
         for name, change in action.images.items():
             image = self._world.registry.push(name, self._world.now)
@@ -86,6 +88,7 @@ class ImageEventHandler:
 
     def set_registry(self, action: actions.RegistryFault) -> Callable[[], None]:
         """Start a registry outage or end all outages; return a function that ends this outage."""
+        self._require_digests("registry")
         token = object()
         self._outages = [*self._outages, token] if action.down else []
         self._world.registry.is_down = action.down
@@ -99,6 +102,14 @@ class ImageEventHandler:
     def is_registry_down(self) -> bool:
         """True while a registry outage is active."""
         return bool(self._outages)
+
+    def _require_digests(self, verb: str) -> None:
+        """Raise `InvalidSpec` if the swarm was started without digest pinning being configured."""
+        if not self._scenario.pins_digests and self._scenario.cluster.digests is None:
+            raise InvalidSpec(
+                f"'{verb}' requires image digest pinning: "
+                "start the swarm with Cluster(digests=True), or with `cluster: {digests: on}`"
+            )
 
 
 class EngineImageCommands:

@@ -381,7 +381,7 @@ class ScenarioRunner:
         ]
         for stack in reversed(stacks):
             is_copy = stack.config.is_copy(None)  # its images are pinned already, or must not be
-            registry = None if is_copy else build_digest_lookup(self.world)
+            registry = None if is_copy else build_digest_lookup(self.world, self.scenario)
             name = stack.name if len(stacks) > 1 else ""
             request = ClientRequest(
                 f"stack deploy {name}".rstrip(),

@@ -63,7 +63,7 @@ BACKLOG_LIMIT = 10_000
 
 
 def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scenario:
-    """Load the scenario to serve.
+    """Load the scenario to serve. It pins digests by default, because a `push` may be injected.
 
     Raises:
         ScenarioError: The scenario is invalid, or does not describe a full swarm.
@@ -71,7 +71,10 @@ def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scena
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_interactive_scenario(source, settings)
     require_supported_scenario(scenario)
-    return scenario
+    if scenario.cluster.digests is not None:
+        return scenario
+    cluster = scenario.cluster.model_copy(update={"digests": True})
+    return scenario.model_copy(update={"cluster": cluster})
 
 
 def parse_speed(text: str) -> float:

@@ -58,6 +58,7 @@ until: 8s
 """).save(folder=tmp_path)
     command = ["plot", str(bundle), "--kind", "views", "--out", str(tmp_path / "views")]
     assert run([*command, "--at", "6s"]) == 0
-    assert sorted(row["status"] for row in read_csv(tmp_path / "views.csv")) == ["listed", "stale"]
+    statuses = sorted(row["status"] for row in read_csv(tmp_path / "views.csv"))
+    assert statuses == ["listed", "listed", "stale", "stale"]  # on `default` and on `ingress`
     assert run([*command, "--at", "9s"]) == 2
     assert run([*command, "--kind", "spread", "--at", "8s"]) == 2, "no change is left to show"

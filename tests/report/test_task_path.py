@@ -81,7 +81,11 @@ def test_a_global_task_of_the_initial_stack_is_preassigned(run):
     path = follow(run, "first.w2", 14)
     assert describe(path, "API").startswith("accepted `stack deploy`")
     assert describe(path, "scheduler") == "confirmed that the preassigned node w2 can run the task"
-    assert "needed no address" in describe(path, "allocator")
+    assert "on default" in describe(path, "allocator")
+
+
+def test_a_task_without_a_network_needs_no_address(run):
+    assert "needed no address" in describe(follow(run, "gpu.1", 14), "allocator")
 
 
 def test_a_pending_task_waits_for_the_scheduler_with_the_reason(run):

@@ -154,7 +154,8 @@ def test_a_scenario_can_declare_any_image_a_database():
 )
 def test_a_stopping_server_conflicts_only_if_it_runs_when_the_new_one_listens(image, verdict):
     cut_off = {"at": "3s", "partition": [["w1"]], "for": "50s"}
-    sections = {"until": "100s", "images": {"postgres:16": image}}
+    # Swarm takes 3 s to remove the old task from its network, and only then sends SIGTERM.
+    sections = {"until": "100s", "images": {"postgres:16": {"listen": "5s", **image}}}
     result = run({"db": postgres(f"pg:{DATA}")}, cut_off, **sections)
     assert result.expectations[0].verdict == verdict
     assert any("both write" in line for line in result.story()) is (verdict == "fail")

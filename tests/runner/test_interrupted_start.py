@@ -6,7 +6,7 @@ import simswarm
 
 CREATE = (
     "service create --constraint node.role==worker "
-    "--health-cmd false --health-interval 5s --health-start-period 10m"
+    "--health-cmd check --health-interval 5s --health-start-period 10m"
 )
 
 

@@ -102,12 +102,6 @@ def test_traefik_connects_to_the_port_in_a_services_labels(port, verdict):
     assert simswarm.run(scenario).verdict == verdict
 
 
-def test_a_deploy_pins_its_images():
-    swarm = simswarm.Cluster(1, 0, stack={"services": {"web": {"image": "web:1"}}})
-    swarm.advance("5s")
-    assert swarm.tasks()[0].spec.container.image.startswith("web:1@sha256:")
-
-
 def test_a_script_that_sleeps_first_delays_its_server():
     done = run({"image": "a", "command": "sh -c 'sleep 9; ./serve'"}, until="20s")
     times = {(record.kind, record.get("action", None)): record.t for record in done.records}
@@ -147,7 +141,7 @@ def test_an_update_takes_as_long_with_and_without_a_description_of_applications(
     assert plain == pytest.approx(described, abs=0.2)
 
 
-@pytest.mark.parametrize("key", ["commands", "digests", "shells_exit"])
+@pytest.mark.parametrize("key", ["commands", "shells_exit"])
 def test_the_former_switches_are_unknown_keys(key):
     with pytest.raises(ScenarioError, match=f"unknown key '{key}'"):
         load_scenario(f"simswarm: 1\ncluster: {{{key}: on}}\n")

@@ -145,5 +145,5 @@ def test_a_shortfall_that_deepens_later_names_its_beginning():
         "expect: [running: {service: web, at_least: 3, during: 0s..end}]\n"
     )
     (result,) = simswarm.run(scenario).expectations
-    assert "1 at 11." in result.message
-    assert "all violations from 2." in result.message
+    assert "1 at 13." in result.message
+    assert "all violations from 4." in result.message

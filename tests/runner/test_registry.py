@@ -8,14 +8,15 @@ import simswarm
 from simswarm.live.options import LiveOptions
 from simswarm.live.support import check_live_support
 from simswarm.scenario.loading.load import load_scenario, read_scenario
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
 STACK = "stack: {services: {web: {image: 'web:1'}}}"
 BROKEN = {"web:1": {"start": "fail"}}
 
 
 def started(*lines: str, workers: int = 0, **settings) -> simswarm.Cluster:
-    swarm = simswarm.Cluster(1, workers, **settings)
+    swarm = simswarm.Cluster(1, workers, digests=True, **settings)
     for line in lines:
         swarm.docker(line)
     swarm.advance("10s")
@@ -162,6 +163,14 @@ def test_a_tag_of_one_node_runs_the_image_that_it_refers_to():
     images = {"web:1": {"pull": "missing"}, "other:1": {"start": "fail"}}
     lines = ("pull other:1", "tag other:1 web:1", "rmi other:1", "service create --name web web:1")
     assert "OCI runtime" in tasks(started(*lines, images=images))
+
+
+def test_digests_are_pinned_only_where_they_can_matter():
+    assert not load_scenario(scenario()).pins_digests
+    with_push = load_scenario(scenario("{at: 1s, push: {'web:1': {exit: 1s}}}"))
+    assert load_scenario(format_locked_scenario(with_push)).pins_digests
+    with pytest.raises(InvalidSpec, match="digests=True"):
+        simswarm.Cluster(1, 0).act(push={"web:1": {}})
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ def test_a_service_without_settings_leaves_them_to_swarm():
     assert spec.task.restart is None
     assert spec.task.container.health is None
     assert spec.task.container.stop_grace is None
-    assert spec.task.networks == ()
+    assert [network.target for network in spec.task.networks] == ["default"]
 
 
 @pytest.mark.parametrize(

@@ -359,6 +359,9 @@ class Cluster(FrozenModel):
     """
     lifeguard: Switch = True
     """If false, gossip detects failures with plain SWIM. Docker always uses Lifeguard."""
+    digests: Switch | None = None
+    """True if docker commands pin the digests of images. Default: only where that can matter, in a
+    scenario with a `push` or `registry` event."""
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine version to emulate where Swarm's behavior differs between versions."""
     client: ClientField | None = None

@@ -227,6 +227,15 @@ class Scenario(SourceLocatedModel):
         return [event for event in self.events if _DRAWN.fullmatch(event.id or "")]
 
     @property
+    def pins_digests(self) -> bool:
+        """True if docker commands ask the registry for the digests of images."""
+        if self.cluster.digests is not None:
+            return self.cluster.digests
+        return self.copy_of is not None or any(
+            event.push or event.registry for event in self.events
+        )
+
+    @property
     def file(self) -> str:
         """The path of the scenario file, or `scenario` if the scenario was loaded from text."""
         return self._origin.file

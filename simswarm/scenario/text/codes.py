@@ -116,7 +116,7 @@ EXPLANATIONS: dict[str, str] = {
     "with the service. A selector must match a service.",
     "W218": "A rack, zone, switch or link is a single point of failure: without it the managers "
     "lose their quorum, and nothing can be scheduled until it is repaired.",
-    "W219": "Simulated containers run until they are stopped, so a job needs a duration: set "
+    "W219": "A job whose command isn't interpreted needs a duration: set "
     "`job` or `exit` for its image.",
     "W220": "Networks are assigned subnets, and services are assigned ports and addresses, but no "
     "requests are simulated without `traffic`.",
@@ -130,7 +130,7 @@ EXPLANATIONS: dict[str, str] = {
     "W228": "The setting has no effect: a spread preference must name a label, and "
     "`between_zones` needs nodes in several zones.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "
-    "networks, and an image with `listen: never` accepts no connections.",
+    "networks, and a service that starts no server accepts no connections.",
     "W231": "Several services have this name on one network, so a call can reach any of them. "
     "Each service of a named stack has its short name as an alias.",
     "W232": "These `needs` won't work as intended: services that need each other may never start, "

@@ -37,7 +37,7 @@ stack:
       environment: {A: b}
       configs: [tuning]
       networks: [back]
-      healthcheck: {test: "true", interval: 1s}
+      healthcheck: {test: curl localhost, interval: 1s}
       deploy: {replicas: 2, restart_policy: {delay: 1s}}
   networks: {back: {}}
   configs: {tuning: {file: tuning}}

@@ -142,6 +142,12 @@ class ObservedService(Value, frozen=True):
             and program == self.program
         )
 
+    @property
+    def has_failures(self) -> bool:
+        """True if the containers failed in a way that a new release is expected to fix."""
+        known, fixed = self.behaviour, self.without_failures()
+        return (known.start, known.healthy, known.exit) != (fixed.start, fixed.healthy, fixed.exit)
+
     def without_failures(self) -> ImageBehaviour:
         """Return the observed behaviour without its startup, health check and exit failures.
 
