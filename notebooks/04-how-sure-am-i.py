@@ -94,7 +94,7 @@ ticks.plot(by="cluster.raft.election_tick")
 # All 40 runs elected a leader within 60 s. However, 40 runs have more than a 5% chance of missing a failure that occurs in 7%
 # of all runs. To be 95% confident that the failure rate is below 1%, you need 299 runs without a failure.
 #
-# Even then, the result applies to the model. More seeds don't test the model's assumptions; `simswarm sensitivity` does.
+# Even then, the result applies to the model. More seeds don't test the model's assumptions; a grid over their values does.
 
 # %%
 print(f"chance that 40 runs miss a 7% failure rate: {(1 - 0.07) ** 40:.2%}")

@@ -40,7 +40,6 @@ GROUPS = {
     "Many runs": {
         "sweep": "sweep:sweep",
         "plot": "plot:plot",
-        "sensitivity": "sensitivity:sensitivity",
         "hunt": "hunt:hunt",
         "shrink": "shrink:shrink",
         "lab": "lab:app",

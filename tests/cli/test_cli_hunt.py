@@ -153,7 +153,7 @@ x-mutant: D03
 """
 
 
-@pytest.mark.parametrize("command", ["sweep", "sensitivity", "serve", "live check"])
+@pytest.mark.parametrize("command", ["sweep", "serve", "live check"])
 def test_commands_that_plant_no_bug_refuse_a_file_with_one(command, file, capsys):
     Path(file).write_text(WITH_BUG)
     assert run([*command.split(), file]) == 2
@@ -182,7 +182,6 @@ def test_a_hunt_without_a_majority_of_disks_is_undecided(capsys, file):
         ["run", "--until", "3s"],
         ["run", "--fork-at", "1s", "--with", "crash: m1"],
         ["sweep"],
-        ["sensitivity"],
         ["serve"],
         ["hunt"],
         ["live", "check"],

@@ -15,7 +15,7 @@ def test_help_lists_the_commands_in_four_groups(capsys):
         "Options": [],
         "Your stack": ["audit", "plan", "init", "check"],
         "One run": ["demo", "play", "run", "replay", "view", "explain", "trace", "diff"],
-        "Many runs": ["sweep", "plot", "sensitivity", "hunt", "shrink", "lab"],
+        "Many runs": ["sweep", "plot", "hunt", "shrink", "lab"],
         "With Docker": ["validate", "live", "serve", "doctor"],
     }
 

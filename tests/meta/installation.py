@@ -49,7 +49,6 @@ EXIT_CODES = {
     "validate web.yaml --bundle last --calibrate measured.yaml": 2,
     "sweep web.yaml --seeds 1..2 -j 2": 0,
     "plot last": 0,
-    "sensitivity web.yaml --seeds 1..1 -j 1": 0,
     "hunt --seeds 1 -j 1": 0,
     "lab hunt silent.py:Silent --seeds 1 --members 1 --commands 5": 1,
     "lab grade silent.py:Silent --seeds 1 --members 1 --trust --results grade.json": 1,

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.sweep.job import Cell, measure
-from simswarm.analysis.sweep.sensitivity import evaluate_cell
+from simswarm.analysis.sweep.job import measure
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.simplifications import build_scenario_shrinker
@@ -69,15 +68,9 @@ def test_a_name_can_be_chosen_once_only():
         load_scenario(text)
 
 
-def test_sensitivity_and_sweeps_keep_both_of_a_kind():
+def test_sweeps_keep_both_of_a_kind():
     scenario = load_scenario(FILE, runnable=True)
     assert plan(scenario).measures == BOTH
-    found = evaluate_cell(FILE, Cell(()), 1)
-    assert found is not None
-    assert [(name, reading.holds) for name, reading in found.verdicts.items()] == [
-        (BOTH[0], True),
-        (BOTH[1], False),
-    ]
 
 
 def test_a_measure_named_after_a_kind_stands_for_all_of_that_kind():

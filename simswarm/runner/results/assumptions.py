@@ -1,9 +1,9 @@
 """Lists the default values that a run assumed, and selects those that can affect its verdict.
 
-    simulation ──> Usage ──> run_assumptions ──> the result, the page, `sensitivity`
+    simulation ──> Usage ──> run_assumptions ──> the result, the page
                                   └──> relevant_assumptions ──> the terminal, sweeps, pytest
 
-Values are inferred in `scenario/inference.py`, and varied in `analysis/sweep/`.
+Values are inferred in `scenario/inference.py`.
 """
 
 from __future__ import annotations
@@ -38,8 +38,6 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
 NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
 IMAGE_ASSUMPTIONS = ("listen", "sigterm", "pull", "start", "memory")
-_RUNTIME_SETTINGS = ("listen", "healthy", "stop", "sigterm", "job", "exit.after", "memory")
-"""The settings of an image that only a running container uses."""
 
 
 class Usage(Value, frozen=True):
@@ -61,17 +59,6 @@ class Usage(Value, frozen=True):
     """Images that were pulled or started after time 0, that is, not only while `begin` waited."""
     arp_borrowers: frozenset[str] = frozenset()
     """Services of which a task has responded only through another container's ARP entry."""
-
-    def __or__(self, other: Usage) -> Usage:
-        return Usage(
-            self.pulled | other.pulled,
-            self.started | other.started,
-            self.checked | other.checked,
-            self.stopped | other.stopped,
-            self.reached | other.reached,
-            self.launched | other.launched,
-            self.arp_borrowers | other.arp_borrowers,
-        )
 
 
 def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner) -> Usage:
@@ -290,9 +277,8 @@ def select_relevant_assumptions(
         format_image_key(image, field)
         for image in usage.pulled
         for field in (
-            find_unused_settings(image, scenario, usage) if is_about_tasks else IMAGE_ASSUMPTIONS
+            _find_unused_settings(image, scenario, usage) if is_about_tasks else IMAGE_ASSUMPTIONS
         )
-        if field in IMAGE_ASSUMPTIONS
     }
     if not is_about_tasks:
         idle.add(HEALTH_CHECK)
@@ -309,13 +295,11 @@ def select_relevant_assumptions(
     ]
 
 
-def find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> dict[str, str]:
-    """Return the image settings that had no effect on a run, each with the reason."""
-    if image not in usage.pulled:
-        return dict.fromkeys(("pull", "start", *_RUNTIME_SETTINGS), "no node needed the image")
+def _find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> set[str]:
+    """Return the assumed settings of a pulled image that had no effect on a run."""
     if image not in usage.started:
-        return dict.fromkeys(_RUNTIME_SETTINGS, "no container of the image ran")
-    idle: dict[str, str] = {}
+        return {"listen", "sigterm", "memory"}
+    idle: set[str] = set()
     # a slow server can fail a health check, or the start of another service, even before time 0
     is_checked = image in usage.checked and scenario.image(image).healthy is None
     is_needed = any(application.needs for application in scenario.applications.values())
@@ -323,12 +307,11 @@ def find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> dict[s
         expectation.availability for expectation in scenario.expect
     )
     if not (is_checked or is_needed or is_asked):
-        idle["listen"] = "nothing waited for the image's containers to open their port"
+        idle.add("listen")  # nothing waited for the image's containers to open their port
     if image not in usage.launched and not is_needed:
-        fields = ("pull", "start") if is_checked else ("pull", "start", "listen")
-        idle |= dict.fromkeys(fields, "the image started only before time 0")
+        idle |= {"pull", "start"} if is_checked else {"pull", "start", "listen"}
     if image not in usage.stopped:
-        idle |= dict.fromkeys(("stop", "sigterm"), "no container of the image was stopped")
+        idle.add("sigterm")
     return idle
 
 

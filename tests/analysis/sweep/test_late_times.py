@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.sweep.job import Cell, measure, run_job
-from simswarm.analysis.sweep.sensitivity import evaluate_cell
 from simswarm.analysis.sweep.sweep import plan, sample
 from simswarm.live.validate.formatting import format_simulated_cell
 from simswarm.live.validate.prediction import evaluate_predictions
@@ -102,14 +101,6 @@ def test_a_swarm_that_keeps_its_leader_waits_for_no_election():
 def test_a_time_after_an_event_that_did_not_happen_has_no_bound(event):
     row = sweep_row(events=[{"id": "x", **event}], expect=[{"converged": {"after": "x"}}])
     assert sample([row], "converged").summary.endswith("p99 -  nothing to measure in 1 run")
-
-
-def test_sensitivity_measures_a_late_time_and_keeps_the_verdict():
-    text = SLOW_PULL.replace("within: 10s", "")
-    assert evaluate_cell(text, Cell(()), 1).verdicts == {"converged": (False, LATE, False)}
-    assert evaluate_cell(text, Cell((("until", "30s"),)), 1).verdicts == {
-        "converged": (False, 25, True)
-    }
 
 
 @pytest.mark.parametrize(("until", "shown"), [("", "fail 91."), ("until: 30s", "fail > 25 s")])
