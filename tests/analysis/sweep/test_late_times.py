@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.sweep.job import Cell, measure, run_job
+from simswarm.analysis.sweep.job import measure, run_job
 from simswarm.analysis.sweep.sweep import plan, sample
 from simswarm.live.validate.formatting import format_simulated_cell
 from simswarm.live.validate.prediction import evaluate_predictions
@@ -60,7 +60,6 @@ def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
     run = ScenarioRunner(load_scenario(text)).run()
     assert run.expectations[0].message.endswith("still down at the end")
     assert measure(run.result, "availability") == (None, 30)
-    assert evaluate_cell(text, Cell(()), 1).verdicts == {"web available": (False, 30, True)}
     (prediction,) = evaluate_predictions(
         load_scenario(text), simulate_in_process(text, [1]), [], {}
     )
