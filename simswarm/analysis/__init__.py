@@ -1,5 +1,5 @@
 """Analyses of a stack or scenario that need several simulation runs.
 
-`audit` finds the weaknesses of a stack and tests fixes, `plan` previews a deploy, and `sweep` runs
-a scenario over many seeds and parameter values.
+`audit` finds the weaknesses of a stack and tests fixes, and `sweep` runs a scenario over many seeds
+and parameter values.
 """

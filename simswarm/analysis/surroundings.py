@@ -1,4 +1,4 @@
-"""Supplies the cluster settings that `audit` and `plan` assume when the user provides only a stack.
+"""Supplies the cluster settings that `audit` assumes when the user provides only a stack.
 
 A cluster is *known* if a scenario describes it with `cluster`. Otherwise the stack gets the same
 default cluster as in a run, even if `--on` names a scenario that has another stack.

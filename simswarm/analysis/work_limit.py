@@ -1,4 +1,4 @@
-"""Limit the work that `audit` and `plan` do for one run, whatever numbers a stack contains.
+"""Limit the work that `audit` does for one run, whatever numbers a stack contains.
 
 The limits count simulated time and steps, not real time, so a result doesn't depend on the machine.
 """

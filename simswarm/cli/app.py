@@ -23,7 +23,6 @@ from simswarm.scenario.shipped import list_shipped_scenarios
 GROUPS = {
     "Your stack": {
         "audit": "audit:audit",
-        "plan": "plan:plan",
         "init": "init:init",
         "check": "check:check",
     },

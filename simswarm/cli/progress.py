@@ -106,24 +106,6 @@ def show_run_progress(before: int = 0) -> Iterator[Callable[..., None]]:
 
 
 @contextmanager
-def show_convergence_progress() -> Iterator[Callable[[int, int], None]]:
-    """Show the progress of `plan`: simulated time, speed, and the maximum remaining time.
-
-    Yields:
-        A callback that takes the simulated time and the deadline for the stack to converge.
-    """
-    start_time = time.monotonic()
-
-    def update(now: int, limit: int) -> None:
-        rate = max(now / 1e9, 1) / max(time.monotonic() - start_time, 1e-3)
-        left = format_time_left((limit - now) / 1e9 / rate)
-        show(f"simulated {now / 1e9:.0f} s, {rate:.1f} × real time, at most {left} for this stack")
-
-    with show_spinner("planning") as show:
-        yield update
-
-
-@contextmanager
 def show_spinner(name: str) -> Iterator[Callable[[str], None]]:
     """Show a spinner for work of unknown duration. Yield a callback that takes a status message."""
 

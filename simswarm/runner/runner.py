@@ -514,19 +514,6 @@ class ScenarioRunner:
         self.play()
         return self.finish()
 
-    def run_until_converged(self, limit: Instant, progress: Progress | None = None) -> str:
-        """Run in steps of one second until the swarm has converged, or until `limit`.
-
-        Return the reason why the swarm hasn't converged, or an empty string.
-        """
-        convergence = self.simulation.convergence
-        self.advance(self.end + SECOND)
-        while self.end < limit and not self._is_converged():
-            if progress is not None:
-                progress(self.end, limit)
-            self.advance(self.end + SECOND)
-        return "" if convergence.is_stable(self.end) else convergence.explain_unconverged()
-
     def _is_converged(self) -> bool:
         return self.simulation.convergence.is_stable(self.end) and not self.simulation.clients.open
 

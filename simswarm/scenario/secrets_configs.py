@@ -75,13 +75,11 @@ class Files(NamedTuple):
     named: NamedFiles
     """The reader for referenced files."""
     keep_secrets: bool = False
-    """If True, secrets keep their real content, for live runs and for `plan`."""
+    """If True, secrets keep their content and bind mounts their real paths, as live runs need."""
     base: FilePath | None = None
     """The directory of the stack file, or None if the stack is inline in the scenario."""
     variables: Mapping[str, str] = {}
     client: ClientChoice = DEFAULT_CLIENT
-    real_paths: bool = False
-    """If True, relative bind mount paths are resolved against `folder`, as in live runs."""
     budget: SizeBudget | None = None
     """The size budget shared by a scenario's stacks and commands; None for a standalone stack."""
     uses_placeholders: bool = False

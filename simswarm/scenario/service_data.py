@@ -4,7 +4,7 @@
     PGDATA, --datadir, …        ──> … moved                         ├──> ServiceData
     the other writable mounts   ──> those that may hold data ───────┘
 
-This is the only definition: `data_kept`, the story, `check`, `plan`, `audit` and the inference of
+This is the only definition: `data_kept`, the story, `check`, `audit` and the inference of
 `state` all use it. `data_locations.py` determines where each directory is stored.
 """
 

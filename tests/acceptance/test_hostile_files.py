@@ -51,7 +51,6 @@ def test_no_file_that_is_opened_is_executed(trap, ends, tmp_path):
         assert ends(command, file) == 2, command
     (tmp_path / "outer.yaml").write_text(f"{SCENARIO}stack: file.yaml\n")
     assert ends("run", tmp_path / "outer.yaml") == 2
-    assert ends("plan", file, file) == 2
     assert ends("validate", "leader-crash", "--bundle", file) == 2
 
 

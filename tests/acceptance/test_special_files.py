@@ -35,7 +35,7 @@ def special(request, tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     "words",
     [
-        *(["run", "special"], ["check", "special"], ["plan", "special", "special"]),
+        *(["run", "special"], ["check", "special"]),
         *(["replay", "special"], ["trace", "special"]),
         ["validate", "leader-crash", "--bundle", "special"],
         *(["check", "stack.yaml"], ["run", "config.yaml"]),

@@ -1,4 +1,4 @@
-"""`audit` and `plan` put a stack on the same nodes as `run` and `init`."""
+"""`audit` puts a stack on the same nodes as `run` and `init`."""
 
 from __future__ import annotations
 
@@ -9,9 +9,7 @@ import pytest
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.plan import stack_plan
 from simswarm.cli.app import run
-from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 
 STACK, ON = Path("stack.yml"), Path("on.yaml")
@@ -36,29 +34,21 @@ def in_directory_with_stack(tmp_path, monkeypatch):
     STACK.write_text(DEMANDING)
 
 
-def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, capsys):
-    scenarios = []
-
-    def record_runner(scenario, **options):
-        scenarios.append(scenario)
-        return ScenarioRunner(scenario, **options)
-
-    monkeypatch.setattr(stack_plan, "ScenarioRunner", record_runner)
+def test_run_init_and_audit_choose_the_same_nodes_and_say_so(capsys):
     Path("bare.yaml").write_text(
         "simswarm: 1\nstack: stack.yml\nexpect: [converged: {within: 20s}]"
     )
     audit_input = read_audit_input([STACK], InputOptions())
     reports = [" ".join(map(str, audit_input.assumptions))]
-    for command in (["run", "bare.yaml", "-v"], ["plan", "stack.yml", "stack.yml"]):
-        assert run(command) == 0
-        reports.append("".join(capsys.readouterr()))
+    assert run(["run", "bare.yaml", "-v"]) == 0
+    reports.append("".join(capsys.readouterr()))
     for report in reports:
         assert "cluster.workers=7" in report
         assert "cluster.node.memory=32g" in report
     assert run(["init", "stack.yml"]) == 0
-    scenarios += [audit_input.scenario, load_scenario("scenario.yaml")]
+    scenarios = [audit_input.scenario, load_scenario("scenario.yaml")]
     expected = load_scenario("bare.yaml").cluster.machines
-    assert [scenario.cluster.machines for scenario in scenarios] == [expected] * 4
+    assert [scenario.cluster.machines for scenario in scenarios] == [expected] * 2
 
 
 def test_a_known_cluster_that_equals_the_default_does_not_grow():
@@ -91,5 +81,3 @@ def test_the_nodes_assumed_for_the_stack_of_on_are_not_inherited():
     small = Path("small.yml")
     small.write_text('version: "3.9"\nservices: {web: {image: "web:1"}}')
     assert read_audit_input([small], InputOptions(on=ON)).scenario.cluster.workers == 3
-    plan = stack_plan.plan_change(small, small, on=load_scenario(ON))
-    assert plan.cluster == "3 managers, 3 workers"

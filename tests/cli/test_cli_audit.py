@@ -194,7 +194,7 @@ def test_run_and_check_write_the_formats_of_pipelines(capsys):
         (line,) = capsys.readouterr().out.splitlines()
         assert line.startswith("::error file=x.yaml,line=2,")
         assert line.endswith("%0Adid you mean 'cluster'?")
-    assert run(["plan", "stack.yml", "stack.yml", "--format", "junit"]) == 2
+    assert run(["init", "stack.yml", "--format", "junit"]) == 2
     assert "is supported only by audit, run and check" in capsys.readouterr().err
 
 

@@ -13,7 +13,7 @@ def test_help_lists_the_commands_in_four_groups(capsys):
     listed = {title: re.findall(r"^  (\w+)", body, re.MULTILINE) for title, body in sections}
     assert listed == {
         "Options": [],
-        "Your stack": ["audit", "plan", "init", "check"],
+        "Your stack": ["audit", "init", "check"],
         "One run": ["demo", "play", "run", "replay", "view", "explain", "trace", "diff"],
         "Many runs": ["sweep", "plot", "hunt", "shrink", "lab"],
         "With Docker": ["validate", "live", "serve", "doctor"],

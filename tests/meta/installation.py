@@ -15,7 +15,6 @@ TIMEOUT_SECONDS = 600
 USER_PROGRAMS = Path(__file__).with_name("installed")
 FILES = {
     "stack.yml": "services: {web: {image: 'nginx:1'}}",
-    "new.yml": "services: {web: {image: 'nginx:2'}}",
     "web.yaml": """\
 simswarm: 1
 cluster: {managers: 1, workers: 1}
@@ -35,7 +34,6 @@ EXIT_CODES = {
     "demo": 0,
     "init stack.yml": 0,
     "check web.yaml": 0,
-    "plan stack.yml new.yml": 0,
     "audit web.yaml -j 1": 1,
     "run web.yaml --set expect.0.converged.within=1s": 1,
     "shrink last": 0,

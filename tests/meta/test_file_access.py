@@ -68,7 +68,6 @@ READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "read_te
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
-    "analysis/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
     "runner/journal.py": {"read_file"},  # a journal's own files
     "live/hosts/host.py": {"open"},  # a channel, not a file
     "live/hosts/image.py": {"open", "read_bytes"},  # the build context

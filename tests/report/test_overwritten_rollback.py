@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.plan.stack_plan import ServicePlan, _update_plan_from_trace_record
 from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.story import Story
 
@@ -47,13 +46,6 @@ def test_the_story_does_not_call_the_update_complete(rolled_back):
 
 def test_a_sweep_counts_the_rollback(rolled_back):
     assert describe_run(rolled_back.result) == ["the update of web was rolled back"]
-
-
-def test_a_plan_reports_the_rollback(rolled_back):
-    plan = ServicePlan("web", "update")
-    for record in rolled_back.trace.records("service.update"):
-        _update_plan_from_trace_record(plan, record, 0.0)
-    assert plan.update == "rollback completed"
 
 
 def test_the_update_is_not_expected_to_be_complete():

@@ -187,20 +187,6 @@ def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) 
     return require_valid(*_Loader(read_document(text), NamedFiles(folder)).run(settings)).scenario
 
 
-def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
-    """Load a scenario for `simswarm plan`, which compares specs and writes no bundle.
-
-    Secrets and variables keep their real values, and stacks get their default network.
-
-    Raises:
-        ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
-    """
-    loading = _Loader(
-        read_document(source), NamedFiles.for_source(source), keep_secrets=True, for_plan=True
-    )
-    return require_valid(*loading.run(set)).scenario
-
-
 def read_untrusted_scenario(
     source: str | FilePath,
     settings: Settings,
@@ -361,13 +347,12 @@ class _Loader:
         named: NamedFiles,
         *,
         keep_secrets: bool = False,
-        for_plan: bool = False,
         as_written: bool = False,
         is_interactive: bool = False,
     ) -> None:
         self._is_interactive = is_interactive
         self._read_document, self._named, self._keep_secrets = document, named, keep_secrets
-        self._for_plan, self._as_written = for_plan, as_written
+        self._as_written = as_written
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
         """The names of the variables that come from files."""
@@ -439,15 +424,15 @@ class _Loader:
             assumes=assumes and scenario.hunt is None,
         )
         scenario = scenario.with_origin(origin)
-        if self._for_plan or not self._from_files:  # a plan adds stacks, and writes no bundle
+        if not self._from_files:
             return scenario
         used = find_used_variables(scenario.stack, scenario.events) | self._used_by_grid
         return exclude_unused_variables(scenario, self._from_files - used)
 
     def _report_unused_variables(self, scenario: Scenario) -> list[str]:
         """Report and return a warning for each variable that nothing uses, as after a typo."""
-        # Plans and sessions deploy further stacks, and so does an audit of a bare cluster.
-        if self._for_plan or self._is_interactive or not (scenario.stack or scenario.events):
+        # Sessions deploy further stacks, and so does an audit of a bare cluster.
+        if self._is_interactive or not (scenario.stack or scenario.events):
             return []
         used = find_used_variables(scenario.stack, scenario.events) | self._used_by_grid
         warnings = []
@@ -557,7 +542,6 @@ class _Loader:
             keep_secrets=self._keep_secrets,
             variables=environment.values,
             client=get_client_and_engine_versions(prepared.get("cluster")),
-            real_paths=self._keep_secrets and not self._for_plan,
             uses_placeholders=self._named.is_untrusted,
         )
         stacks = StackReader(self._read_document, settings)

@@ -230,7 +230,7 @@ def _use_placeholders(
 
 def _choose_folder(files: Files, namespace: Namespace | None) -> str:
     """Return the directory against which a stack's relative bind mounts are resolved."""
-    if files.real_paths and files.folder is not None:
+    if files.keep_secrets and files.folder is not None:
         return str(files.folder.resolve())
     return FOLDER if namespace is None else namespace.directory
 

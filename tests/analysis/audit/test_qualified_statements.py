@@ -9,8 +9,6 @@ from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.summary import summarize
-from simswarm.analysis.plan.stack_plan import plan_change
-from simswarm.scenario.loading.load import load_scenario
 from tests.analysis.audit.audited import audited, subject_of
 
 WEB = {"image": "nginx:1.27"}
@@ -36,12 +34,9 @@ def test_only_the_counts_that_a_described_cluster_omits_are_assumed(tmp_path, cl
 
 
 @pytest.mark.slow
-def test_a_default_node_count_is_named_by_the_verdict_and_by_a_plan(tmp_path):
+def test_a_default_node_count_is_named_by_the_verdict(tmp_path):
     report = audited(tmp_path, {"web": WEB}, cluster={"workers": 0})
     assert any("cluster.managers=3" in caveat for caveat in report.caveats)
-    stack, on = tmp_path / "stack.yml", load_scenario(tmp_path / "on.yaml")
-    (setting,) = plan_change(stack, stack, on=on).assumed_settings
-    assert setting.startswith("cluster.managers=3")
 
 
 @pytest.mark.slow

@@ -21,8 +21,6 @@ from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.report import Threshold
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.analysis.audit.summary import summarize
-from simswarm.analysis.plan.stack_plan import plan_change
-from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MINUTE
 from tests.analysis.audit.audited import InProcess, audited, subject_of
 
@@ -109,19 +107,11 @@ def test_no_wait_outlasts_the_time_limit(tmp_path, monkeypatch, keys, experiment
     assert build_findings(setup, {experiment: result}) == []
 
 
-def test_audit_and_plan_stop_at_the_step_limit(tmp_path, monkeypatch):
+def test_an_audit_stops_at_the_step_limit(tmp_path, monkeypatch):
     monkeypatch.setattr(work_limit, "STEPS_ON_SMALL_CLUSTER", 10)
     monkeypatch.setattr(work_limit, "_STEPS_PER_SERVICE", 0)
     (reason,) = audited(tmp_path, {"web": {"image": "nginx:1"}}).unchecked
     assert "limit of 10 steps" in reason
-    with pytest.raises(ScenarioError, match="limit of 10 steps"):
-        plan_change(tmp_path / "stack.yml", tmp_path / "stack.yml")
-
-
-def test_plan_refuses_more_replicas_than_it_can_simulate(tmp_path):
-    subject_of(tmp_path, {"web": {"image": "nginx:1", "deploy": {"replicas": 100_000}}})
-    with pytest.raises(ScenarioError, match=r"stack\.yml: web has 100,000 replicas"):
-        plan_change(tmp_path / "stack.yml", tmp_path / "stack.yml")
 
 
 @pytest.mark.slow

@@ -13,7 +13,6 @@ from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.override_file import format_override_file
 from simswarm.analysis.audit.services.profiles import build_profiles
-from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.files.problems import ScenarioErrors
 from tests.analysis.audit.audited import InProcess, audited, subject_of
 from tests.analysis.audit.test_comparison import APP, compare, write_stack
@@ -37,8 +36,7 @@ def test_the_files_that_both_versions_read_are_named(tmp_path, name, is_shared):
     old, new = write_checkout(tmp_path / name), write_checkout(tmp_path / "new/stack.yml")
     arguments = list_stack_arguments(new), list_stack_arguments(old)
     scope = read_versions(*arguments, InputOptions(), pytest.fail).current.comparison_scope
-    for lines in (scope, plan_change(old, new).caveats):
-        assert any("site.conf" in line and "app.env" in line for line in lines) == is_shared
+    assert any("site.conf" in line and "app.env" in line for line in scope) == is_shared
 
 
 @pytest.mark.slow
@@ -51,7 +49,6 @@ def test_new_options_for_a_volume_of_the_same_name_split_its_data(tmp_path):
     (entry,) = (entry for entry in report.entries if entry.is_caused_by_deploy)
     assert "splits between nodes" in entry.finding.cause
     assert "rename the volume" in entry.advice
-    assert any("rename the volume" in line for line in plan_change(old, new).data_left_behind)
 
 
 @pytest.mark.parametrize("services", [{"web": {"user": "1"}}, {"app": {"image": "APP"}}])

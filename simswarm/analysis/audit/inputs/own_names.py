@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
-from simswarm.analysis.plan.names import UNKNOWN
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK, add_stack_prefix
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
@@ -56,7 +55,7 @@ def name_own_objects(old: AuditInput, new: AuditInput) -> NamedVersions:
     likely = (new.name, Path(new.locate_key(None).file).absolute().parent.name)
     guesses = (name for name in likely if any(is_spelled_out(key, name) for key in own))
     assumed = None if given else next(guesses, None)
-    prefix = given or assumed or UNKNOWN
+    prefix = given or assumed or "STACK"
     names = {
         key: add_stack_prefix(prefix, key.name)
         for key in own
