@@ -3,6 +3,8 @@ PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
+# Many container images set this variable. Every process would then compile the package again.
+unexport PYTHONDONTWRITEBYTECODE
 # worksteal assigns consecutive tests to each worker, so few module-scoped fixtures are built twice.
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
@@ -25,8 +27,6 @@ SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
-	@echo
-	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # exit code 1: findings
 
 play: $(VENV)/.play
 	$(BIN)/simswarm play
@@ -125,22 +125,28 @@ release: $(VENV)/.demo
 	$(BIN)/python -m hatchling build
 	$(BIN)/python -m tests.release $(PYTHONS)
 
+# pip doesn't compile a package that it installs as editable.
+define INSTALL_PACKAGE
+$(PIP) install --no-deps --no-build-isolation --editable .
+$(BIN)/python -m compileall -q simswarm
+endef
+
 $(VENV)/bin/python:
 	$(PYTHON) -m venv $(VENV)
 
 $(VENV)/.demo: $(VENV)/bin/python requirements.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements.lock
-	$(PIP) install --no-deps --no-build-isolation --editable .
+	$(INSTALL_PACKAGE)
 	touch $@
 
 $(VENV)/.play: $(VENV)/bin/python requirements-play.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements-play.lock
-	$(PIP) install --no-deps --no-build-isolation --editable .
+	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo
 
 $(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements-test.lock
-	$(PIP) install --no-deps --no-build-isolation --editable .
+	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo $(VENV)/.play
 
 # The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
