@@ -124,7 +124,7 @@ def measure(points: Sequence[Point], seeds: Sequence[int], run: Callable = map) 
     """
     text = format_locked_scenario(load_scenario(ROOT / SCENARIO, CHANGES, runnable=True))
     jobs = [
-        Job(text, point.cell(), number, (seed,), ("converged",), failures=None)
+        Job(text, point.cell(), number, (seed,), ("converged",))
         for number, point in enumerate(points)
         for seed in seeds
     ]

@@ -114,9 +114,7 @@ def test_a_percentile_is_not_evaluated_on_a_part():
 
 def test_a_sweep_keeps_partial_values_out_of_its_quantiles():
     cells = [Cell((("until", until),)) for until in ("20s", "50s")]
-    jobs = [
-        Job(SLOW_UPDATE, cell, n, (1,), ("availability",), None) for n, cell in enumerate(cells)
-    ]
+    jobs = [Job(SLOW_UPDATE, cell, n, (1,), ("availability",)) for n, cell in enumerate(cells)]
     rows = [row for job in jobs for row in run_job(job)]
     assert [row["availability.partial"] for row in rows] == [True, False]
     part, whole = build_summary_rows(summarise(cells, rows, ["availability"]))
