@@ -5,7 +5,7 @@ that it received. The invariants hold under any fault, and allow for Docker's de
 papers (`docs/explanation/gossip.md`). Their cost grows with the size of the tables, so only the
 first `MAX_CHECKED_NODES` nodes are checked.
 
-Eventual convergence of the tables is checked in `runner/outcome/network/`.
+Eventual convergence of the tables is checked in `tests/oracles/network/`.
 """
 
 from __future__ import annotations

@@ -66,12 +66,6 @@ class _TrackedManager:
 class Monitor:
     """Simulation observer that creates the invariant checkers and dispatches events to them."""
 
-    gossip: tuple[Invariant, ...] = ()
-    """The invariants of the `GossipMonitor`, or an empty tuple if gossip is disabled."""
-
-    outcome: tuple[Invariant, ...] = ()
-    """The outcome checks, if the scenario enables them."""
-
     def __init__(self, clock: Callable[[], Instant], announce: Announce) -> None:
         """Create all invariants.
 
@@ -79,7 +73,8 @@ class Monitor:
             clock: Returns the nanoseconds since the swarm became ready.
             announce: Called for every recorded violation.
         """
-        self._clock = clock
+        self._clock, self._announce = clock, announce
+        self._added: list[Invariant] = []
         self.commits = CommitTracker()
         self.commits.on_second_swarm = self._stop_for_second_swarm
         self.stream = self.commits.stream
@@ -125,6 +120,12 @@ class Monitor:
         for invariant in self.invariants:
             invariant.announce = announce
 
+    def add_invariants(self, invariants: Sequence[Invariant]) -> None:
+        """List and announce invariants that another observer checks, such as those of gossip."""
+        self._added += invariants
+        for invariant in invariants:
+            invariant.announce = self._announce
+
     def _build_task_invariants(self, addresses: AddressesAreUnique) -> tuple[HistoryInvariant, ...]:
         history = self._history
         return (
@@ -164,8 +165,7 @@ class Monitor:
             *self.tasks,
             *invariants,
             self.disks,
-            *self.gossip,
-            *self.outcome,
+            *self._added,
         )
 
     @property

@@ -163,7 +163,7 @@ def hunt(
 
     With FILE, faults are added to that scenario: its expectations must pass, all invariants must
     hold, and the swarm must recover. Without FILE, only the managers run, to test Raft and its
-    storage under load. `simswarm hunt control-plane` also generates random scenarios.
+    storage under load.
 
     To resume a hunt that was stopped (Ctrl-C, SIGTERM, --budget), repeat the command.
 
@@ -264,7 +264,7 @@ def _build_swarm_target(
             f"--between {between}: {file} ends at {format_duration(scenario.until)}, so later "
             "faults wouldn't happen; choose an earlier window, or extend the run with --set until=…"
         )
-    can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
+    can_recover = _run_without_faults(scenario, file)
     return SwarmTarget(format_locked_scenario(scenario), profile, keep_quorum, window), can_recover
 
 
@@ -281,12 +281,12 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
     from simswarm.hunt.swarm.failures import run_scenario
 
     print_status(f"running {file} without faults first …")
-    outcome = run_scenario(scenario.model_copy(update={"x_outcome": "checked"}))
+    outcome = run_scenario(scenario)
     failure = outcome.failure
     if failure is not None and failure.kind == "expectation":
         raise InvalidUsage(
             f"{file} fails even without injected faults ({failure.name}: {failure.message}); "
-            f"reproduce it with: simswarm run {file} --set x-outcome=checked"
+            f"reproduce it with: simswarm run {file}"
         )
     # The hunt itself accepts failed commands, because its random faults can break any of them.
     for premise in outcome.run.unmet_premises if outcome.run else ():
@@ -490,7 +490,7 @@ def _get_hunt_verdict(search: Search) -> str:
 
 
 def _print_no_violation(search: Search) -> None:
-    from simswarm.hunt.swarm.failures import QUIRK, UNMET
+    from simswarm.hunt.swarm.failures import UNMET
 
     totals = search.totals
     print_text(
@@ -504,10 +504,7 @@ def _print_no_violation(search: Search) -> None:
             "a fault never ends, or no quorum is left"
         )
     counts = sorted(totals.counters.items())
-    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith((QUIRK, UNMET))]
-    quirks = [
-        f"{name.removeprefix(QUIRK)} {count:,}" for name, count in counts if name.startswith(QUIRK)
-    ]
+    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(UNMET)]
     for name, count in counts:
         if name.startswith(UNMET):
             print_text(
@@ -519,8 +516,6 @@ def _print_no_violation(search: Search) -> None:
         print_text(f"  reached: {', '.join(seen)}")
     if search.unreached_goals:
         print_text(f"  never reached: {', '.join(search.unreached_goals)}")
-    if quirks:
-        print_text(f"  tolerated Docker quirks: {', '.join(quirks)}")
     if search.is_complete:
         print_detail(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     elif search.folder is not None:

@@ -135,8 +135,8 @@ class Clients:
         self._view = view
         self.open = 0
         """The number of unfinished commands, including those that wait for a retry."""
-        self.on_response: Callable[[Exchange], None] | None = None
-        """A callback that receives each response before the command processes it."""
+        self.response_listeners: list[Callable[[Exchange], None]] = []
+        """Callbacks that receive each response before the command processes it."""
         self._numbers = count()
 
     def ask(self, request: ClientRequest) -> None:
@@ -162,8 +162,8 @@ class Clients:
     ) -> None:
         if result is not None:
             exchange = make_exchange(result)
-            if self.on_response is not None:
-                self.on_response(exchange)
+            for listener in self.response_listeners:
+                listener(exchange)
             if attempt.request.on_result is not None:
                 attempt.request.on_result(exchange.request, result)
             self._continue_command(attempt, attempt.conversation.on_result(result))

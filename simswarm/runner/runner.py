@@ -7,8 +7,7 @@ are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
 continues until the swarm has converged, for 60 s at most. After either end it waits for the
-requests that were sent in the window of an expectation; no event fires in that time. With
-`x-outcome: checked` the swarm then settles (`outcome/`).
+requests that were sent in the window of an expectation; no event fires in that time.
 
 A sweep needs the time until an expectation holds even long after the deadline, so it extends
 runs that have no `until` (`run_until_measured`).
@@ -74,14 +73,13 @@ from simswarm.runner.results.result import (
     serialize_invariant,
     serialize_model_notes,
     serialize_nemesis,
-    serialize_outcome,
     serialize_state,
     serialize_traffic,
     serialize_view,
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import build_network_profile
-from simswarm.runner.simulation import Simulation, depends_on_gossip
+from simswarm.runner.simulation import Observer, Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.lost_quorum import format_lost_quorum_notes
 from simswarm.runner.state.readiness import describe_missed_join
@@ -195,7 +193,7 @@ def _enable_implied_settings(scenario: Scenario) -> Scenario:
 def _needs_gossip(scenario: Scenario) -> bool:
     """Return True if a scenario depends on the DNS and routing tables that gossip maintains."""
     has_requests = scenario.traffic or scenario.cluster.requests
-    if has_requests or scenario.x_outcome or depends_on_gossip(scenario):
+    if has_requests or depends_on_gossip(scenario):
         return True
     return bool(scenario.applications) and infer_applications(scenario).has_dependencies
 
@@ -217,6 +215,7 @@ class ScenarioRunner:
         checks_invariants: bool = True,
         shares_objects: bool = True,
         planted: str | None = None,
+        observers: Sequence[Callable[[Simulation], Observer]] = (),
     ) -> None:
         """Prepare a run.
 
@@ -230,10 +229,11 @@ class ScenarioRunner:
             digest: False saves the time for computing digests.
             hashes_trace: False leaves only `trace_digest` empty.
             checks_invariants: False saves the time for checking invariants. The scenario must then
-                have no outcome checks, and no expectation about lost Raft entries.
+                have no expectation about lost Raft entries, and `observers` must be empty.
             shares_objects: Let the nodes share equal objects once the swarm is large, to save
                 memory. Hunts, tests and checks of determinism do without.
             planted: The bug that the caller has planted.
+            observers: Functions that create additional observers of the simulation.
 
         Raises:
             ScenarioError: the scenario is a hunt, or names a bug that isn't planted.
@@ -248,7 +248,11 @@ class ScenarioRunner:
         self._shares_objects = shares_objects and self._is_simulated
         self._hashes_trace = digest and hashes_trace
         self.simulation = Simulation(
-            self.world, scenario, self.seed, checks_invariants=checks_invariants
+            self.world,
+            scenario,
+            self.seed,
+            checks_invariants=checks_invariants,
+            observers=observers,
         )
         if world is None:
             self.world.external_cas.fallback = build_external_ca_lookup(
@@ -438,24 +442,21 @@ class ScenarioRunner:
         return runner
 
     def play(self, progress: Progress | None = None) -> None:
-        """Run the scenario to its end, then let in-flight requests and the swarm settle.
-
-        The outcome checks need the settled state.
-        """
+        """Run the scenario to its end, then wait for the requests that expectations still need."""
         self.play_to_end(progress)
+        self._timeline_end = self.end
+        if self.simulation.expectations.is_awaiting_requests(self.end):
+            self._drain_requests(progress)
+
+    def _drain_requests(self, progress: Progress | None) -> None:
+        """Stop the timeline, and run until the requests in the expectations' windows have ended."""
         end, expectations = self.end, self.simulation.expectations
-        self._timeline_end = end
-        outcome = None if self.begin_failure else self.simulation.outcome
-        if outcome is None and not expectations.is_awaiting_requests(end):
-            return
-        self.simulation.view.now = end
+        self._timeline_end = self.simulation.view.now = end
         self.simulation.timeline.stop()
         expectations.end(end)
         timeouts = [flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic]
         while expectations.is_awaiting_requests(end) and self.end < end + max(timeouts) + GRACE:
             self._advance_past_end(REQUEST_SLICE, progress)
-        if outcome is not None:
-            outcome.settle(partial(self._advance_past_end, SECOND, progress))
 
     def _advance_past_end(self, time: Duration, progress: Progress | None) -> None:
         if progress is not None:
@@ -575,8 +576,6 @@ class ScenarioRunner:
             self.expectations.append(self._build_failed_result("deployed", refused))
         if stopped := self.simulation.actions.patches.failures:
             self.expectations.append(self._build_failed_result("patch", "; ".join(stopped)))
-        if self.simulation.outcome is not None:
-            self.expectations += self.simulation.outcome.build_undecided_results(self.end)
         self._save_summary()
         return Run(
             self.scenario,
@@ -623,7 +622,7 @@ class ScenarioRunner:
     @property
     def _has_checks(self) -> bool:
         """True if the verdict depends on more than the invariants."""
-        return bool(self.scenario.expect or self.scenario.x_outcome)
+        return bool(self.scenario.expect)
 
     def get_usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
@@ -672,7 +671,6 @@ class ScenarioRunner:
             "data_left_behind": [data.to_json() for data in left],
             **serialize_traffic(self.simulation.traffic),
             **serialize_nemesis(self.scenario),
-            **serialize_outcome(self.simulation.outcome),
             "timing": {
                 "wall_seconds": round(elapsed, 3),
                 "events_per_second": round(world.steps / max(elapsed, 1e-9)),

@@ -17,14 +17,14 @@ The length of the run is determined in `runner.py`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
 from simswarm.check.swarm.commit_tracker import CommitTracker
-from simswarm.runner.client import Clients
+from simswarm.runner.client import Clients, Exchange
 from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.expectations.checker import ExpectationResult
@@ -54,9 +54,6 @@ from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.sim.world import World
 
-if TYPE_CHECKING:
-    from simswarm.runner.outcome.checks import OutcomeChecks
-
 CONDITION_PERIOD: Duration = SECOND
 """The polling interval for conditions that refer to `time` or `flows`."""
 
@@ -67,13 +64,39 @@ changes.
 """
 
 
+class Observer(Protocol):
+    """Additional checks of a run, such as those with which simswarm tests its own control plane."""
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """The observer's rules, which count toward the verdict like the built-in invariants."""
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Handle a trace record, which the cluster view has already applied."""
+
+    def on_committed(self, changes: Sequence[Change]) -> None:
+        """Handle a committed Raft log entry, which the cluster view has already applied."""
+
+    def on_response(self, exchange: Exchange) -> None:
+        """Handle the response to a request that a docker command sent."""
+
+
 class Simulation:
     """Drives a scenario's events, traffic and checks on a simulated or real cluster."""
 
     def __init__(
-        self, world: World, scenario: Scenario, seed: int, *, checks_invariants: bool = True
+        self,
+        world: World,
+        scenario: Scenario,
+        seed: int,
+        *,
+        checks_invariants: bool = True,
+        observers: Sequence[Callable[[Simulation], Observer]] = (),
     ) -> None:
-        """Attach to a cluster environment (`world`) whose nodes have not booted yet."""
+        """Attach to a cluster environment (`world`) whose nodes have not booted yet.
+
+        Each function in `observers` creates an additional observer of this simulation.
+        """
         self._world = world
         self.inferred = infer_applications(scenario)
         """The scenario's applications and flows, completed by inference."""
@@ -87,7 +110,7 @@ class Simulation:
         self._lost_tasks: set[str] = set()
         """The ids of the tasks that have an `update.stuck` record."""
         self._image_steps = ImageSteps()
-        self._monitor = Monitor(self._uptime, self._on_violation) if checks_invariants else None
+        self._monitor = Monitor(self.uptime, self._on_violation) if checks_invariants else None
         commits = self._monitor.commits if self._monitor else CommitTracker()
         self._observer = self._monitor or commits
         self._is_followed = commits.stream.is_tracking
@@ -123,15 +146,18 @@ class Simulation:
         checkers = build_checkers(scenario.expect, view, resolver)
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, scenario.events)
         self.convergence = StabilityTracker(view, None)
-        self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
+        self._observers = [create(self) for create in observers]
         # only this observer needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self._observer.on_boot, self._observer.on_step
         self.on_crash = self._observer.on_crash
         world.observers.append(self)
         if scenario.cluster.gossip and checks_invariants:
-            gossip = GossipMonitor(self._uptime, self._world_time, self._on_violation)
-            self.monitor.gossip = gossip.invariants
+            gossip = GossipMonitor(self.uptime, self._world_time, self._on_violation)
+            self.monitor.add_invariants(gossip.invariants)
             world.observers.append(gossip)
+        for observer in self._observers:
+            self.monitor.add_invariants(observer.invariants)
+            self.clients.response_listeners.append(observer.on_response)
 
     @property
     def monitor(self) -> Monitor:
@@ -143,24 +169,6 @@ class Simulation:
     def invariants(self) -> Sequence[Invariant]:
         """The invariants that this run checks."""
         return self._monitor.invariants if self._monitor else ()
-
-    def _attach_outcome_checks(self, scenario: Scenario) -> OutcomeChecks:
-        """Create the outcome checks, and connect them to the world, the monitor and the clients."""
-        # Most runs have no outcome checks, and needn't wait for their many modules to load.
-        from simswarm.runner.outcome.base import RunContext
-        from simswarm.runner.outcome.checks import OutcomeChecks
-        from simswarm.runner.outcome.disturbances import Disturbances
-
-        world, view = self._world, self.view
-        disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
-        world.observers.append(disturbances)
-        run = RunContext(
-            scenario, world, view, self.monitor, disturbances, self._uptime, self.traffic.servers
-        )
-        outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
-        self.monitor.outcome = outcome.checks
-        self.clients.on_response = outcome.on_response
-        return outcome
 
     def on_swarm_up(self) -> None:
         """Start the clocks, when the swarm is up and t = 0 has been marked."""
@@ -215,7 +223,7 @@ class Simulation:
     def _world_time(self) -> Instant:
         return self._world.now
 
-    def _uptime(self) -> Instant:
+    def uptime(self) -> Instant:
         """Nanoseconds since the swarm formed, or 0 before that; unaffected by `move_origin`."""
         return 0 if self._up_at is None else self._world.env.now - self._up_at
 
@@ -229,8 +237,8 @@ class Simulation:
         """Apply a committed Raft log entry to the tracked cluster state."""
         self.view.committed.commit(changes, self._clock())
         self.view.data.on_committed()
-        if self.outcome is not None:
-            self.outcome.on_committed(changes)
+        for observer in self._observers:
+            observer.on_committed(changes)
         for service in self.view.committed.services.values():
             if service.updating:
                 self._record_stuck_update(service)
@@ -273,8 +281,8 @@ class Simulation:
             self.view.data.on_container_start(record)
         elif record.kind == "engine.listen":
             self.view.data.on_listening_change(record)
-        if self.outcome is not None:
-            self.outcome.on_record(record)
+        for observer in self._observers:
+            observer.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
 

@@ -16,7 +16,6 @@ from simswarm.cli.app import run
 from simswarm.hunt.mutants import MUTANTS
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import ManagersTarget
-from simswarm.runner.outcome.operations.cluster import NO_QUORUM, ManagersCatchUp
 
 
 @pytest.fixture(autouse=True)
@@ -51,23 +50,6 @@ def hunt_here(capsys, monkeypatch, text: str) -> tuple[int, dict]:
 def run_seeds(search: Search, count: int) -> None:
     chunk = Chunk(search.target, search.first, count)
     search.done.add(chunk, run_chunk(chunk))
-
-
-def test_a_search_that_evaluated_no_final_state_is_undecided(capsys, monkeypatch):
-    monkeypatch.setattr(ManagersCatchUp, "find_obstacle", lambda _: NO_QUORUM)
-    code, said = hunt_here(capsys, monkeypatch, SMALL + "x-services: drawn\n")
-    assert (code, said["verdict"], said["not_recoverable"]) == (3, "undecided", 1)
-
-
-def test_a_file_that_ends_without_a_quorum_is_evaluated_by_its_expectations(capsys, monkeypatch):
-    code, said = hunt_here(capsys, monkeypatch, SMALL + "events: [{at: 1s, crash: m1}]\n")
-    assert (code, said["verdict"], said["not_recoverable"]) == (0, "passed", 1)
-
-
-def test_an_exception_in_a_check_fails_the_search(capsys, monkeypatch):
-    monkeypatch.setattr(ManagersCatchUp, "find_obstacle", lambda _: 1 / 0)
-    code, said = hunt_here(capsys, monkeypatch, SMALL)
-    assert (code, said["invariant"]) == (1, f"simswarm can check that {ManagersCatchUp.rule}")
 
 
 def test_a_planted_bug_is_found_saved_and_replayed(capsys, tmp_path):
@@ -306,7 +288,7 @@ def test_an_unsupported_hunt_is_refused(words, capsys):
 
 
 @pytest.mark.usefixtures("swarm_mutants")
-@pytest.mark.parametrize("file", [[], ["control-plane"]])
+@pytest.mark.parametrize("file", [[], ["leader-crash"]])
 def test_only_bugs_of_consensus_can_be_planted(file, capsys):
     assert run(["hunt", *file, "--mutant", "O17"]) == 2
     assert "a planted consensus bug, found 'O17'" in capsys.readouterr().err

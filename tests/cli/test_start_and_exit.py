@@ -11,8 +11,6 @@ from simswarm.interpreter import python_command
 
 pytestmark = pytest.mark.slow
 
-OUTCOME_CHECKS = "simswarm.runner.outcome.checks"
-
 
 def run_python(directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(python_command(*arguments), cwd=directory, capture_output=True, text=True)
@@ -28,19 +26,10 @@ def test_commands_do_not_import_subsystems_that_they_do_not_use(tmp_path):
     (tmp_path / "tiny.yaml").write_text("simswarm: 1\ncluster: {managers: 1, workers: 0}\n")
     modules = list_imports(tmp_path, "run", "tiny.yaml")
     assert "simswarm.swarm.node" in modules
-    assert OUTCOME_CHECKS not in modules
 
     (bundle,) = map(str, tmp_path.rglob("*.swrun"))
     assert "simswarm.swarm.node" not in list_imports(tmp_path, "trace", bundle)
     assert "simswarm.swarm.node" not in list_imports(tmp_path, "diff", bundle, bundle)
-
-
-def test_outcome_checks_are_already_loaded_while_a_bug_is_planted(tmp_path):
-    code = (
-        "import sys\nfrom simswarm.hunt.mutants import MUTANTS, planted\n"
-        "with planted(min(MUTANTS)): print(*sys.modules)"
-    )
-    assert OUTCOME_CHECKS in run_python(tmp_path, "-c", code).stdout.split()
 
 
 def test_a_file_that_lab_code_leaves_open_is_flushed_at_exit(tmp_path):

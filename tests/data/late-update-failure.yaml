@@ -175,5 +175,3 @@ events:
 - {id: fault-3, at: 18s420ms, for: 406ms, may_fail: true, disk: {target: w2, full: true}}
 - {id: fault-4, when: "services.s1.versions > 1 || services.s2.versions > 1 || services.s3.versions > 1 || services.s4.versions > 1 || services.s0.versions > 1 || services.s9.versions > 1", for: 3s900ms, may_fail: true, partition: [[leader]]}
 - {id: fault-5, at: 3s, for: 12s, may_fail: true, crash: w4}
-x-outcome: checked
-x-commands: valid

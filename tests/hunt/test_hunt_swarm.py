@@ -208,8 +208,7 @@ events:""",
     small = hunted.shrink(seed)
     assert len(small.faults) < small.original_count
     assert simswarm.run(small.text).digest == small.digest
-    checked = text + "x-outcome: checked\n"
-    assert simswarm.run(checked, seed=seed).digest == hunted.reproduce_failure(seed).digest
+    assert simswarm.run(text, seed=seed).digest == hunted.reproduce_failure(seed).digest
 
 
 @pytest.mark.slow

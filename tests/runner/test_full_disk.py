@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import pytest
 import simswarm
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.worlds.sim.machine import preallocation
+from tests.oracles.runner import run_checked
 
 DATA = Path(__file__).parents[1] / "data" / "full-disk"
 NO_SPACE = "mkdir /var/lib/docker/overlay2/ID-init: no space left on device"
@@ -28,11 +30,11 @@ def run_events(
     services: str = OLD,
     cluster: str = "",
     until: int = 60,
-    more: str = "",
+    play: Callable[[str], simswarm.Run] = simswarm.run,
 ) -> simswarm.Run:
     """Run events with one manager and one worker; assert `expect` at the end, and all checks."""
-    run = simswarm.run(
-        f"simswarm: 1\nbegin: converged\nuntil: {until}s\n{more}\n"
+    run = play(
+        f"simswarm: 1\nbegin: converged\nuntil: {until}s\n"
         f"cluster: {{managers: 1, workers: 1, {cluster}}}\n"
         f"stack: {{services: {{{services}}}}}\n"
         f"events: [{', '.join(f'{{{event}}}' for event in events)}]\n"
@@ -113,13 +115,13 @@ def test_a_full_worker_stays_ready_and_rejects_new_tasks(seed):
 
 
 def test_tasks_that_were_not_stored_stay_accepted_and_are_a_known_quirk():
-    run = run_events(*STUCK, expect="services.new.running == 0", more="x-outcome: checked")
+    run = run_events(*STUCK, expect="services.new.running == 0", play=run_checked)
     assert run.result["outcome"]["quirks"] == ["unstored task stays accepted"]
     assert any("w1 can't store new tasks on its full disk" in line for line in run.story())
 
 
 def test_removing_tasks_that_were_not_stored_violates_no_invariant():
-    run_events(*STUCK, "at: 40s, scale: {new: 0}", until=200, more="x-outcome: checked")
+    run_events(*STUCK, "at: 40s, scale: {new: 0}", until=200, play=run_checked)
 
 
 def test_a_reboot_starts_the_tasks_that_were_not_stored():
@@ -127,9 +129,7 @@ def test_a_reboot_starts_the_tasks_that_were_not_stored():
 
 
 def test_a_reboot_on_the_full_disk_does_not_report_accepted_tasks_again():
-    run_events(
-        *STUCK, "at: 30s, crash: {target: w1, lose: nothing}, for: 1s", more="x-outcome: checked"
-    )
+    run_events(*STUCK, "at: 30s, crash: {target: w1, lose: nothing}, for: 1s", play=run_checked)
 
 
 def test_a_full_worker_can_be_drained():

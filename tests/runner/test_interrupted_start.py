@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import simswarm
+from tests.oracles.runner import run_checked
 
 CREATE = (
     "service create --constraint node.role==worker "
@@ -60,9 +61,8 @@ until: 91s
 
 
 def test_a_task_runs_again_after_a_graceful_stop_if_no_manager_heard_of_its_start():
-    done = simswarm.run("""
+    done = run_checked("""
 simswarm: 1
-x-outcome: checked
 cluster: {managers: 1, workers: 1}
 images: {"db:1": {pull: 2s}}
 stack: {services: {db: {image: "db:1", deploy: {placement: {constraints: [node.role==worker]}}}}}

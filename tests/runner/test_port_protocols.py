@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from simswarm.runner.runner import play
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import check
 from simswarm.worlds.sim.traffic.requests import REFUSED
+from tests.oracles.runner import run_checked
 from tests.runner.test_applications import causes, failures, flow_of, on, run, scenario
 
 WEB = on("w1", ports=["8080:80"])
@@ -22,7 +22,7 @@ def udp_port(mode: str) -> dict[str, Any]:
 
 @pytest.mark.slow
 def test_two_services_share_a_port_number_with_different_protocols():
-    done = play(scenario({"web": WEB, "dns": DNS}, **{"x-outcome": "checked"}))
+    done = run_checked(scenario({"web": WEB, "dns": DNS}))
     assert done.verdict == "pass"
     assert causes(done) == set()
 

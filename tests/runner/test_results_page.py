@@ -24,7 +24,6 @@ SCENARIO = """
 simswarm: 1
 name: all-keys
 until: 45s
-x-outcome: checked
 x-digest: sha256:0000000000000000000000000000000000000000000000000000000000000000
 cluster: {managers: 1, workers: 2, zones: [a, b]}
 stack:

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import pytest
 from pydantic import TypeAdapter
 
-from simswarm.hunt.swarm.target import SwarmTarget
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.scenario.shipped import find_scenario, list_shipped_scenarios
+from simswarm.scenario.shipped import list_shipped_scenarios
+from tools.fuzz.target import build_target
 
 SHIPPED = list_shipped_scenarios()
 
@@ -31,7 +31,7 @@ def test_a_shipped_scenario_survives_its_lock(name):
 
 
 def test_drawn_scenarios_survive_their_locks():
-    hunted = SwarmTarget(format_locked_scenario(load_scenario(find_scenario("control-plane"))))
+    hunted = build_target()
     drawn = [hunted.scenario(seed) for seed in range(1, 7)]
     assert any(scenario.cluster.volume_plugins for scenario in drawn)
     for scenario in drawn:

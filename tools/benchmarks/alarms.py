@@ -25,9 +25,10 @@ from simswarm.hunt.target import Target
 from simswarm.runner.executor import Workers, create_process_pool
 from tools.benchmarks.catalogues import CONTROLS
 from tools.benchmarks.running import ROOT
+from tools.fuzz.target import SCENARIO
 
 TARGETS: dict[str, tuple[str, str]] = {
-    "control-plane": ("control-plane", "simswarm hunt control-plane --seeds {0}..{0}"),
+    "control-plane": ("control-plane", "python -m tools.fuzz --seeds {0}..{0}"),
     "consensus": ("swarm", "simswarm hunt --seeds {0}..{0}"),
 }
 """The target's name in its catalogue, and the command that hunts one seed again."""
@@ -83,10 +84,10 @@ def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log, first:
 
 
 def code_hash() -> str:
-    """Return a short hash of the simulator and the scenarios that are hunted."""
+    """Return a short hash of the simulator, the outcome checks and the fuzzer."""
     digest = sha256()
-    hunted = (ROOT / "scenarios" / "hunting").glob("*.yaml")
-    for path in sorted([*(ROOT / "simswarm").rglob("*.py"), *hunted]):
+    folders = (ROOT / folder for folder in ("simswarm", "tests/oracles", "tools/fuzz"))
+    for path in sorted([*(path for folder in folders for path in folder.rglob("*.py")), SCENARIO]):
         digest.update(path.read_bytes())
     return digest.hexdigest()[:8]
 

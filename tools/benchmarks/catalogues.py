@@ -16,13 +16,10 @@ from dataclasses import dataclass
 from simswarm.hunt.mutants import MUTANTS, Mutant
 from simswarm.hunt.raft.draw import PROFILES
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
-from simswarm.hunt.swarm.states import ALL_STATES
-from simswarm.hunt.swarm.target import SwarmTarget
 from simswarm.hunt.target import ManagersTarget, Target
-from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.scenario.shipped import find_scenario
 from tests.hunt.swarm_mutants import SWARM_MUTANTS
+from tools.fuzz.states import ALL_STATES
+from tools.fuzz.target import build_target
 
 PARTS = ("main", "uniform", "client")
 """Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of
@@ -66,14 +63,13 @@ CONSENSUS = Catalogue(
 )
 
 
-def _swarm(bug: str) -> Target:
-    """Return the swarm in which bugs of the control plane and of gossip are hunted."""
-    scenario = load_scenario(find_scenario("control-plane"), {"x-mutant": bug} if bug else {})
-    return SwarmTarget(format_locked_scenario(scenario))
-
-
 CONTROL_PLANE = Catalogue(
-    "control plane", SWARM_MUTANTS, {"main": _swarm}, {"control-plane": _swarm("")}, (), ALL_STATES
+    "control plane",
+    SWARM_MUTANTS,
+    {"main": build_target},
+    {"control-plane": build_target()},
+    (),
+    ALL_STATES,
 )
 CATALOGUES = (CONSENSUS, CONTROL_PLANE)
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from importlib import import_module
 
 from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
     disks,
@@ -56,8 +55,6 @@ def planted(id: str) -> Iterator[None]:
     patch = Patch()
     try:
         if id:
-            # A run loads these checks on demand, and they would then import the buggy functions.
-            import_module("simswarm.runner.outcome.checks")
             mutant(id).plant(patch)
         yield
     finally:

@@ -2,6 +2,6 @@
 
     file ──Target──> seed ──draw──> events ──run──> RunOutcome ──shrink──> the smallest file
 
-Reading order: `target` (draws faults, runs and shrinks), `services` and `operating` (random
-services and commands), `failures` (compares failed runs), `simplifications` (for the shrinker).
+Reading order: `target` (draws faults, runs and shrinks), `failures` (compares failed runs),
+`simplifications` (for the shrinker).
 """

@@ -12,24 +12,21 @@ Scenarios are run by `runner/runner.py`, and expectations are evaluated in `runn
 from __future__ import annotations
 
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, NamedTuple
 
 from simswarm.hunt.planting import plant_scenario_bug
-from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, VIOLATED, Outcome
+from simswarm.hunt.raft.run import PASSED, UNKNOWN, VIOLATED, Outcome
 from simswarm.hunt.swarm.states import find_reached_states
 from simswarm.runner.bootstrap import FormationFailed
-from simswarm.runner.outcome.checks import OUTCOME
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import play
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
 FailureKind = Literal["bug", "invariant", "expectation"]
-QUIRK = "quirk: "
-"""The prefix of the counters for quirks of Docker."""
 UNMET = "unmet: "
 """The prefix of the counters for scenario preconditions that a run didn't meet."""
 _FLOW_ERRORS = ("errors", "last_error", "failed_requests")
@@ -72,12 +69,6 @@ class RunOutcome:
         return self.failures[0] if self.failures else None
 
     @property
-    def scenario_end(self) -> int:
-        """The start of the final settling phase, or else the end of the run, in nanoseconds."""
-        began = self.run and self.run.result.get("outcome", {}).get("settling_began")
-        return round(began * 1e9) if began else self.at
-
-    @property
     def firing_times(self) -> dict[str, int]:
         """The time at which each event with an id first fired, in nanoseconds."""
         marks = {} if self.run is None else self.run.result.get("marks", {})
@@ -94,7 +85,7 @@ class RunOutcome:
     def to_hunt_outcome(self) -> Outcome:
         """Convert this result to the `Outcome` type that searches aggregate.
 
-        The counters are 1 for each state reached, each quirk encountered and each unmet premise.
+        The counters are 1 for each state reached and each unmet premise.
         """
         outcome = Outcome(PASSED, at=self.at, digest=self.digest, steps=self.events)
         if (failure := self.failure) is not None:
@@ -103,22 +94,14 @@ class RunOutcome:
             )
         if self.run is None:
             return outcome
-        ending = self.run.result.get("outcome", {})
         counters = dict.fromkeys(find_reached_states(self.run.trace), 1)
-        counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
         if failure is None:
             unmet = {UNMET + reason: 1 for reason in _find_unmet_premises(self.run)}
             counters |= unmet
-            undecided = {
-                expectation.kind
-                for expectation in self.run.expectations
-                if expectation.verdict == "undecided"
-            }
+            is_undecided = any(result.verdict == "undecided" for result in self.run.expectations)
             has_stopped = any(invariant.stopped for invariant in self.run.invariants)
-            if unmet or has_stopped or undecided - {OUTCOME}:
+            if unmet or has_stopped or is_undecided:
                 outcome = replace(outcome, verdict=UNKNOWN)
-            elif undecided:
-                outcome = replace(outcome, verdict=NOT_RECOVERABLE)
         return replace(outcome, counters=counters)
 
 
@@ -126,7 +109,7 @@ def _find_unmet_premises(run: Run) -> Iterator[str]:
     """Yield the unmet preconditions that make a passing run inconclusive."""
     # A hunt's random faults can break any command.
     yield from (str(premise) for premise in run.unmet_premises if premise.cause != "command")
-    # The check "requests succeed" skips servers that don't listen, so it can't notice this.
+    # A flow that never succeeds has tested nothing.
     conditions = (getattr(expected.check, "condition", None) for expected in run.scenario.expect)
     read = {path.parts[:3] for condition in conditions if condition for path in condition.paths}
     for flow in run.result.get("traffic", ()):
@@ -135,8 +118,18 @@ def _find_unmet_premises(run: Run) -> Iterator[str]:
             yield f"no request of the flow '{flow['name']}' succeeded"
 
 
-def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:
-    """Run a scenario and return its outcome; `digest=False` skips computing the execution digest.
+def run_scenario(
+    scenario: Scenario,
+    *,
+    digest: bool = True,
+    runner: Callable[..., ScenarioRunner] = ScenarioRunner,
+) -> RunOutcome:
+    """Run a scenario and return its outcome.
+
+    Args:
+        scenario: The scenario, with its seed.
+        digest: False skips computing the execution digest.
+        runner: The class of the runner; a subclass may check more.
 
     Raises:
         ScenarioError: the scenario can't be run.
@@ -144,9 +137,9 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
     """
     with plant_scenario_bug(scenario):
         try:
-            run = play(
-                scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False
-            )
+            run = runner(
+                scenario, digest=digest, planted=scenario.x_mutant, shares_objects=False
+            ).run()
         except (ScenarioError, Unsupported, FormationFailed):
             raise
         except Exception as error:

@@ -49,6 +49,8 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_durati
 
 DRAWN = re.compile(r"(fault|nemesis)-[0-9]+[a-z]?")
 FAULTS = filter_action_keys(lambda action: action.is_fault)
+Play: TypeAlias = Callable[[Scenario], RunOutcome]
+"""A function that runs a scenario."""
 
 
 def is_generated_event(event: Event) -> bool:
@@ -59,8 +61,9 @@ def is_generated_event(event: Event) -> bool:
 class FaultFreeControl:
     """A control experiment for shrinking: verifies that a scenario passes without its faults."""
 
-    def __init__(self, scenario: Scenario, failure: Failure) -> None:
+    def __init__(self, scenario: Scenario, failure: Failure, play: Play = run_scenario) -> None:
         self._failure = failure
+        self.play = play
         self._known: dict[str, bool] = {}
         self._drawn_alone = any(is_generated_event(event) for event in scenario.events)
         self._removed_verbs = FAULTS
@@ -82,7 +85,7 @@ class FaultFreeControl:
         try:
             text = format_scenario(self._without_faults(scenario))
             if text not in self._known:
-                outcome = run_scenario(load_locked(text))
+                outcome = self.play(load_locked(text))
                 self._known[text] = not outcome.has_matching_failure(self._failure)
         except SimswarmError:
             return False
@@ -187,7 +190,7 @@ class _ShrinkingPasses:
         self._tried.add(text)
         try:
             reloaded = load_locked(text)
-            outcome = run_scenario(reloaded)
+            outcome = self._control.play(reloaded)
         except SimswarmError:
             return None
         if not outcome.has_matching_failure(self._failure):
@@ -202,7 +205,6 @@ class _ShrinkingPasses:
         at = shrinker.result.find_matching_failure(self._failure).at
         if at is None or self._failure.kind == "bug":
             return
-        at = min(at, shrinker.result.scenario_end)  # the settling phase follows any end
         at = max(0, at)  # An invariant may be violated while `begin: converged` waits.
         # Round the end up to a full second, or else to the next multiple of 10 ms.
         for end in (-(-at // SECOND) * SECOND, -(-(at + 1) // (10 * MILLISECOND)) * 10_000_000):

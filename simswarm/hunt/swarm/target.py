@@ -20,22 +20,20 @@ from typing import Any, ClassVar
 from simswarm.files.problems import did_you_mean
 from simswarm.hunt.raft.run import Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
-from simswarm.hunt.swarm.moments import draw_targeted_faults
-from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
 from simswarm.hunt.swarm.simplifications import (
     FAULTS,
     FaultFreeControl,
+    Play,
     build_scenario_shrinker,
     check_which_events_are_required,
     is_generated_event,
 )
-from simswarm.hunt.swarm.states import ALL_STATES, FAULT_STATES
+from simswarm.hunt.swarm.states import FAULT_STATES
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
 from simswarm.runner.faults.expand import draw_faults, with_events
-from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
-from simswarm.scenario.loading.load import load_data, load_locked
+from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_event_line, format_scenario
 from simswarm.scenario.model import Event, Nemesis, Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -111,13 +109,6 @@ def generate_fault_events(
     return draw_faults(scenario, nemesis, entropy, leader=True)
 
 
-HAND_WRITTEN_PERIOD = 16
-"""If services are generated, seeds 1, 16, 32, … still use the file's own services and events. The
-hand-written scenario comes first because it finds more bugs than any single generated scenario."""
-MAX_FAULTS = 4
-"""The maximum number of faults at random times in a scenario with generated services."""
-
-
 @dataclass(frozen=True)
 class SwarmTarget:
     """A fuzzing target that adds random faults to a scenario of a complete swarm."""
@@ -150,37 +141,29 @@ class SwarmTarget:
 
     @property
     def states(self) -> tuple[str, ...]:
-        """The coverage goals; for a hand-written scenario, only the goals that faults can reach."""
-        return ALL_STATES if _load_scenario(self.text).x_services else FAULT_STATES
+        """The coverage goals that faults can reach in any scenario."""
+        return FAULT_STATES
 
     def run_seeds(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Run the scenario once per seed with random faults, and yield (seed, outcome) pairs."""
         for seed in seeds:
-            yield seed, run_scenario(self.scenario(seed), digest=False).to_hunt_outcome()
+            yield seed, self.play(self.scenario(seed), digest=False).to_hunt_outcome()
 
     def scenario(self, seed: int) -> Scenario:
-        """Build the scenario for a seed, including its random commands and faults."""
+        """Build the scenario for a seed, including its random faults."""
         scenario = _load_scenario(self.text)
-        if scenario.x_services and seed != 1 and seed % HAND_WRITTEN_PERIOD:
-            return self._generate_scenario(seed, scenario.x_mutant)
-        changes = {"seed": seed, "sweep": None, "x_outcome": "checked"}
-        named = expand(scenario.model_copy(update=changes), seed)
+        named = expand(scenario.model_copy(update={"seed": seed, "sweep": None}), seed)
         return with_events(named, self._draw_faults(named, self.window), "fault")
+
+    def play(self, scenario: Scenario, *, digest: bool = True) -> RunOutcome:
+        """Run one of this target's scenarios, or a smaller variant of it."""
+        return run_scenario(scenario, digest=digest)
 
     def _draw_faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
         keep = self.keep_quorum
         return generate_fault_events(
             scenario, scenario.seed, self.profile, window=window, keep_quorum=keep
         )
-
-    def _generate_scenario(self, seed: int, mutant: str | None) -> Scenario:
-        """Generate a random scenario with few faults, since a healthy swarm exercises more code."""
-        data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
-        scenario = load_data(data)
-        rng = RandomStream(Entropy(seed, "/hunt/services/faults"))
-        few = rng.sample(self._draw_faults(scenario, WINDOW), rng.number(0, MAX_FAULTS))
-        aimed = draw_targeted_faults(rng.fork("aimed"), scenario, PROFILES[self.profile], WINDOW)
-        return with_events(scenario, (*few, *aimed), "fault")
 
     def reproduce_failure(self, seed: int) -> Counterexample:
         """Rerun a failing seed, and return its scenario as a counterexample, without shrinking."""
@@ -189,11 +172,12 @@ class SwarmTarget:
 
     def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Shrink a seed's failing scenario until it is minimal or `shrink_seconds` have passed."""
-        return shrink_scenario(*self._rerun_failing_seed(seed), on_text, self.shrink_seconds)
+        scenario, outcome = self._rerun_failing_seed(seed)
+        return shrink_scenario(scenario, outcome, on_text, self.shrink_seconds, self.play)
 
     def _rerun_failing_seed(self, seed: int) -> tuple[Scenario, RunOutcome]:
         scenario = self.scenario(seed)
-        outcome = run_scenario(scenario)
+        outcome = self.play(scenario)
         if outcome.failure is None:
             raise NotReproducible(seed)
         return scenario, outcome
@@ -210,6 +194,7 @@ def shrink_scenario(
     outcome: RunOutcome,
     on_text: OnText | None = None,
     seconds: float = math.inf,
+    play: Play = run_scenario,
 ) -> Counterexample:
     """Shrink a failing scenario; after `seconds`, return the smallest one found so far."""
 
@@ -218,7 +203,7 @@ def shrink_scenario(
             on_text(format_scenario(_mark_failed_events(best, result)), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
-    control = FaultFreeControl(scenario, outcome.failure)
+    control = FaultFreeControl(scenario, outcome.failure, play)
     shrinker = build_scenario_shrinker(scenario, outcome, control=control, on_best=on_best)
     shrinker.deadline = time.monotonic() + seconds
     small = shrinker.shrink()

@@ -10,7 +10,7 @@ Verdicts are computed in `runner/expectations/`, and `bundle.py` stores the resu
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
 
 import msgspec
 
@@ -30,9 +30,6 @@ from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.model.specs import ServiceSpec, format_mode
 from simswarm.swarm.model.versions import is_at_least
-
-if TYPE_CHECKING:
-    from simswarm.runner.outcome.checks import OutcomeChecks
 
 Json: TypeAlias = dict[str, Any]
 
@@ -96,18 +93,6 @@ def serialize_invariant(invariant: Invariant) -> Json:
     if invariant.stopped:
         entry["stopped"] = invariant.stopped
     return entry
-
-
-def serialize_outcome(outcome: OutcomeChecks | None) -> Json:
-    """Return the result's `outcome` key, or an empty dictionary if there were no outcome checks."""
-    if outcome is None:
-        return {}
-    entry = {
-        "settling_began": seconds(outcome.settling_began),
-        "not_evaluated": outcome.unsettled or None,
-        "quirks": outcome.exemptions,
-    }
-    return {"outcome": entry}
 
 
 def serialize_nodes(view: ClusterView) -> Json:

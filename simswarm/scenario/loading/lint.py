@@ -206,7 +206,7 @@ def find_unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     """
     actions_in_file = [event.action for event in scenario.events]
     has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
-    if has_requests or scenario.x_services or not scenario.services:
+    if has_requests or not scenario.services:
         return  # not all images are known
     used = list_service_images(scenario)
     known = {shorten_image_name(image) for image in used}

@@ -14,7 +14,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from difflib import get_close_matches
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -95,15 +94,14 @@ _KNOWN_EXTENSIONS = (
     "x-inference-limit",
     "x-live",
     "x-mutant",
-    "x-services",
-    "x-outcome",
-    "x-commands",
     "x-hunt",
     "x-digest",
     "x-model-version",
 )
 """The `x-` keys that simswarm interprets. Other `x-` keys are the author's notes, and are ignored.
 """
+_REMOVED_EXTENSIONS = ("x-outcome", "x-services", "x-commands")
+"""Keys that once enabled checks. They are errors: as notes, they would let a run pass unchecked."""
 _VERBS_THAT_ADD_NAMES = filter_action_keys(lambda action: "names" in action.involves)
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
     "events": {"at": "0s", "note": "an event with an error"},
@@ -584,7 +582,7 @@ class _Loader:
 
     def _attach_source_locations(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._read_document.file
-        has_requests = scenario.traffic or scenario.applications or scenario.x_outcome
+        has_requests = scenario.traffic or scenario.applications
         has_request_events = any(event.request is not None for event in scenario.events)
         has_no_effect = stacks.uses_networks and not (has_requests or has_request_events)
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
@@ -683,9 +681,7 @@ def _drop_unknown_extension_keys(data: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_unknown_extension_key(key: str) -> bool:
-    # as a note, a misspelt x-outcome would let a run pass without its checks
-    is_misspelt = bool(get_close_matches(key, ("x-outcome",), cutoff=0.88))
-    return key.startswith("x-") and key not in _KNOWN_EXTENSIONS and not is_misspelt
+    return key.startswith("x-") and key not in (*_KNOWN_EXTENSIONS, *_REMOVED_EXTENSIONS)
 
 
 def _drop_unknown_extension_keys_in_list(value: Any) -> Any:

@@ -158,7 +158,6 @@ def find_reference_errors(reading: Reading) -> list[Problem]:
     checker = _ReferenceChecker(reading, names)
     checker.check_begin()
     checker.check_image_entries()
-    checker.check_x_commands()
     checker.check_events()
     checker.check_cycles()
     checker.check_expectations()
@@ -251,13 +250,6 @@ class _ReferenceChecker:
             if images[first] != behaviour:
                 message = f"'{name}' and '{first}' are the same image, but their entries differ"
                 self._report_problem("E003", message, ("images", name), "merge the two entries")
-
-    def check_x_commands(self) -> None:
-        """Report `x-commands` without `x-outcome`, where it would have no effect."""
-        scenario = self._reading.scenario
-        if scenario.x_commands and not scenario.x_outcome:
-            message = "'x-commands' is used only by the outcome checks"
-            self._report_problem("E102", message, ("x-commands",), "add x-outcome: checked")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
 

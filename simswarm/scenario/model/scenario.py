@@ -176,13 +176,6 @@ class Scenario(SourceLocatedModel):
     """Additional settings for live runs."""
     x_mutant: Annotated[Text | None, Field(alias="x-mutant")] = None
     """The bug to plant for this run; `simswarm hunt --mutant list` lists the choices."""
-    x_services: Annotated[Literal["drawn"] | None, Field(alias="x-services")] = None
-    """`drawn`: `simswarm hunt` replaces the file's services by randomly generated ones in most
-    runs."""
-    x_outcome: Annotated[Literal["checked"] | None, Field(alias="x-outcome")] = None
-    """`checked`: also apply the outcome checks of hunts, for example that updates finish."""
-    x_commands: Annotated[Literal["valid"] | None, Field(alias="x-commands")] = None
-    """`valid`: with `x-outcome`, a manager must not refuse a stack or command as malformed."""
     hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None
     """The settings that make this file a managers-only (Raft) hunt; `{}` for the defaults."""
     # Never written with the rest: a scenario that is derived from this one has another digest.

@@ -4,15 +4,15 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.scenario.loading.load import load_scenario
+from tools.fuzz.target import build_target
 
 SCENARIO = Path(__file__).parents[2] / "data" / "late-update-failure.yaml"
 
 
 @pytest.mark.slow
 def test_a_start_first_update_may_complete_beside_an_old_task():
-    outcome = run_scenario(load_scenario(SCENARIO))
+    outcome = build_target().play(load_scenario(SCENARIO))
     assert outcome.failures == ()
     records = [record for record in outcome.run.trace if record.get("service", None) == "s9"]
     completed = next(record.t for record in records if record.get("to", None) == "completed")

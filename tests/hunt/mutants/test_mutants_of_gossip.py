@@ -5,10 +5,11 @@ import pytest
 import simswarm
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.target import SwarmTarget
-from simswarm.runner.outcome import checks
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from tests.hunt.swarm_mutants import GOSSIP_MUTANTS
+from tests.oracles import checks
+from tests.oracles.runner import CheckedRunner
 
 CHANGING_NETWORKS = """\
 simswarm: 1
@@ -54,7 +55,9 @@ def hunted(tmp_path):
             format_locked_scenario(load_scenario(path, {"x-mutant": id} if id else {}))
         )
         for seed in seeds:
-            yield from run_scenario(target.scenario(seed), digest=False).failures
+            yield from run_scenario(
+                target.scenario(seed), digest=False, runner=CheckedRunner
+            ).failures
 
     return failures
 

@@ -8,6 +8,7 @@ import simswarm
 from simswarm.hunt.mutants import planted
 from simswarm.runner.results.run import Run
 from tests.hunt.swarm_mutants import CONTROL_PLANE_MUTANTS
+from tests.oracles.runner import run_checked
 
 UPDATE = '{id: new, at: 10s, update: {service: web, image: "w:2"}}'
 FORCE = "{id: new, at: 10s, update: {service: web, force: true}}"
@@ -74,7 +75,6 @@ expect: [{name: converged, converged: {within: 30s}}]
 SHARED_CONFIG = """\
 simswarm: 1
 name: shown
-x-outcome: checked
 until: 10s
 cluster: {managers: 1, workers: 0}
 stack:
@@ -355,7 +355,7 @@ SHOWN = {
         "update_config: {order: start-first}",
         '{at: 10s, update: {service: web, image: "w:3"}}',
         images='"w:3": {start: fail}',
-    ).replace("until: 60s", "until: 15s\nx-outcome: checked"),
+    ).replace("until: 60s", "until: 15s"),
     "O49": swarm("mode: global", "{at: 10s, drain: w1}", "{at: 20s, activate: w1}", expect=SETTLED),
 }
 """For each planted bug the smallest swarm that shows it."""
@@ -390,9 +390,10 @@ def broken(run: Run) -> list[str]:
 @pytest.mark.slow
 @pytest.mark.parametrize("id", CONTROL_PLANE_MUTANTS)
 def test_a_planted_bug_is_caught_by_the_invariant_it_breaks(id):
-    assert broken(simswarm.run(SHOWN[id])) == [], "the right code"
+    run = run_checked if SHOWN[id] in (SHARED_CONFIG, SHOWN["O160"]) else simswarm.run
+    assert broken(run(SHOWN[id])) == [], "the right code"
     with planted(id):
-        found = broken(simswarm.run(SHOWN[id]))
+        found = broken(run(SHOWN[id]))
     assert found
     assert found[0] in CONTROL_PLANE_MUTANTS[id].caught_by
 

@@ -144,7 +144,7 @@ def prepared(root: Path, sites: Mapping[str, Site]) -> tuple[Hunts, Planter]:
     for site in sites.values():
         name = site.change.file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
         importlib.import_module(f"simswarm.swarm.{name}")
-    hunts = Hunts(root)
+    hunts = Hunts()
     for hunt in hunts.swarms:
         hunts.run(hunt, 0)
     gc.collect()

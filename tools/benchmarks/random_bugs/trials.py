@@ -15,19 +15,16 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
-from pathlib import Path
 from types import FrameType
 from typing import Literal
 
 import msgspec
 
-from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
-from simswarm.hunt.swarm.target import SwarmTarget
+from simswarm.hunt.swarm.failures import RunOutcome
 from simswarm.runner.bootstrap import FormationFailed
-from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
+from tools.fuzz.target import build_target
 
 HANG = 30.0
 """CPU seconds after which a single hunt counts as hanging."""
@@ -79,11 +76,8 @@ class Trial:
 class Hunts:
     """The hunts of a copy of the repository, taken in turn."""
 
-    def __init__(self, root: Path) -> None:
-        files = sorted((root / "scenarios" / "hunting").glob("*.yaml"))
-        self.swarms = {
-            file.stem: SwarmTarget(format_locked_scenario(load_scenario(file))) for file in files
-        }
+    def __init__(self) -> None:
+        self.swarms = {"control-plane": build_target()}
         self._drawn: dict[tuple[str, int], Scenario] = {}
 
     def turns(self) -> Iterator[tuple[str, int]]:
@@ -106,7 +100,7 @@ class Hunts:
                 for value in vars(module).values():
                     if hasattr(value, "cache_clear"):
                         value.cache_clear()
-        return run_scenario(self.scenario(hunt, seed), digest=False)
+        return self.swarms[hunt].play(self.scenario(hunt, seed), digest=False)
 
 
 def baselines(hunts: Hunts, reached: set[str], budget: float) -> list[Baseline]:
