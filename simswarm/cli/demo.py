@@ -53,13 +53,10 @@ def demo(
     except RunStoppedEarly as stopped:
         save_and_report_run(stopped.run, [chosen], None, {})
         raise
-    next_steps = []
+    suggestion = None
     if variation := suggest_variation(shipped[chosen]):
-        next_steps.append(f"  try it    simswarm run {chosen} {' '.join(variation)}")
-    others = [other for other in shipped if other != chosen]
-    if others:
-        next_steps.append(f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)")
-    save_and_report_run(finished_run, [chosen], None, {}, predict=predict, next_steps=next_steps)
+        suggestion = f"  try it    simswarm run {chosen} {' '.join(variation)}"
+    save_and_report_run(finished_run, [chosen], None, {}, predict=predict, suggestion=suggestion)
     raise typer.Exit(VERDICTS[finished_run.verdict])
 
 

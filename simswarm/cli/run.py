@@ -149,13 +149,27 @@ def run(
     except RunStoppedEarly as stopped:
         save_and_report_run(stopped.run, arguments, out, meta, trace=trace)
         raise
-    save_and_report_run(finished_run, arguments, out, meta, trace=trace, predict=predict)
+    # `sweep` has neither --until nor --fork-at.
+    suggestion = None if until or fork_at else _suggest_sweep(finished_run, arguments)
+    save_and_report_run(
+        finished_run, arguments, out, meta, trace=trace, predict=predict, suggestion=suggestion
+    )
     if difference is not None:
         print_detail(f"NOT DETERMINISTIC: step {difference.step}")
         print_detail(f"  here       {difference.mine}", wrap=False)
         print_detail(f"  elsewhere  {difference.other}", wrap=False)
         raise typer.Exit(NOT_DETERMINISTIC)
     raise typer.Exit(get_exit_code(finished_run))
+
+
+def _suggest_sweep(finished_run: Run, arguments: Sequence[str]) -> str | None:
+    """Suggest more seeds after a pass, because one seed may have been lucky."""
+    from simswarm.cli.show import format_run_command
+
+    scenario = finished_run.scenario
+    if finished_run.verdict != "pass" or scenario.hunt is not None or scenario.x_mutant:
+        return None
+    return f"  sweep     {format_run_command(*arguments, '--seeds', '1..20', command='sweep')}"
 
 
 def get_exit_code(finished_run: Run) -> int:
@@ -419,7 +433,7 @@ def save_and_report_run(
     *,
     trace: Path | None = None,
     predict: bool = False,
-    next_steps: Sequence[str] = (),
+    suggestion: str | None = None,
 ) -> None:
     """Save the bundle of a run, and print its report.
 
@@ -430,7 +444,7 @@ def save_and_report_run(
         meta: Additional metadata for the bundle.
         trace: The file to write the trace to, if any.
         predict: Pause before each key event of the story.
-        next_steps: Additional lines with suggested commands.
+        suggestion: The line to show instead of the command that repeats the run.
 
     Raises:
         InvalidUsage: A file that `out` or `trace` requests couldn't be saved.
@@ -447,8 +461,7 @@ def save_and_report_run(
     else:
         show.print_run_story(lines)
     show.print_checks(finished_run)
-    show.print_footer(finished_run, arguments, finished_run.result["bundle"])
-    print_detail(*next_steps, "", wrap=False)
+    show.print_footer(finished_run, suggestion)
     show.print_conclusion(finished_run)
     show.print_structured_result(finished_run)
     if not is_complete:

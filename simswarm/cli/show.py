@@ -185,9 +185,9 @@ def _print_verdict(verdict: str, text: str) -> None:
     print_text(f"  {VERDICT_LABELS[verdict]}  {text}", style=STYLES[verdict])
 
 
-def format_run_command(*words: object) -> str:
-    """Return a shell-quoted `simswarm run` command with the given arguments."""
-    return " ".join(["simswarm run", *(_quote_for_shell(str(word)) for word in words)])
+def format_run_command(*words: object, command: str = "run") -> str:
+    """Return a shell-quoted `simswarm run`, or another command, with the given arguments."""
+    return " ".join(["simswarm", command, *(_quote_for_shell(str(word)) for word in words)])
 
 
 def _quote_for_shell(word: str) -> str:
@@ -201,27 +201,13 @@ def _quote_for_shell(word: str) -> str:
     return f"$'{''.join(escaped)}'"
 
 
-def print_footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
-    """Print the caveats and warnings of a run, and commands to try next.
+def print_footer(run: Run, suggestion: str | None = None) -> None:
+    """Print the notes on a run, its scenario's explanation, and two commands to try next.
 
     Args:
         run: The run.
-        arguments: The arguments of `simswarm run` that repeat it, without a seed.
-        bundle: The path of its bundle.
+        suggestion: The line to show instead of the command that repeats the run.
     """
-    from simswarm.runner.premises import JOIN_TOKEN_HINT, has_literal_join_token
-
-    is_instant = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
-    advice = "use `sweep` for probabilities"
-    if run.scenario.hunt is not None:  # `sweep` refuses managers-only scenarios
-        advice = "use `--seed` for another"
-    elif has_literal_join_token(run.scenario):
-        advice = f"before you use `sweep`: {JOIN_TOKEN_HINT}"
-    print_detail(f"  note  this is one random run; {advice}", style="dim")
-    if is_instant:
-        print_detail(
-            "  note  managers and agents process messages instantly in this model", style="dim"
-        )
     for warning in run.result["warnings"]:
         if warning not in run.scenario.origin.file_warnings:  # those are in the header
             print_detail(f"  note  {warning}", style="yellow")
@@ -229,18 +215,9 @@ def print_footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None
     if run.scenario.look_for:
         print_detail(f"Explanation: {' '.join(run.scenario.explanation.split())}", style="cyan")
         print_detail()
-    print_detail(f"  again     {format_run_command(*arguments, '--seed', run.seed)}", wrap=False)
-    if bundle is not None:
-        print_detail(f"  replay    simswarm replay {shlex.quote(bundle)}", wrap=False)
+    if (bundle := run.result["bundle"]) is not None:
         print_detail(f"  view      simswarm view {shlex.quote(bundle)}", wrap=False)
-    if run.verdict != "pass":
-        from simswarm import __version__
-
-        print_detail(
-            f"  version   simswarm {__version__} (model version {run.result['model_version']}) "
-            f"{run.digest}",
-            wrap=False,
-        )
+    print_detail(suggestion or f"  again     {run.command}", "", wrap=False)
 
 
 def print_structured_result(run: Run) -> None:

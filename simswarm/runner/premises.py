@@ -97,14 +97,6 @@ def describe_tolerated_failures(
     ]
 
 
-def has_literal_join_token(scenario: Scenario) -> bool:
-    """Return True if a command that must succeed contains the join token of one seed."""
-    return any(
-        event.docker is not None and "SWMTKN-" in event.docker.command and not event.may_fail
-        for event in scenario.events
-    )
-
-
 def format_event_name(event: Event, index: int) -> str:
     """Return the name of an event for messages, such as `event 'upgrade'` or `event 2 (crash)`."""
     return f"event '{event.id}'" if event.id else f"event {index + 1} ({event.verb})"

@@ -70,10 +70,11 @@ def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     assert re.search(r"1 of 1 expectation passed; (\d+) of \1 invariants held", out)
     assert "swarm is up, leader m1" in out
     assert "tiny · 3 managers, 1 worker · network lan · seed 1" in out
-    assert "this is one random run; use `sweep` for probabilities" in out
-    assert "managers and agents process messages instantly in this model" in out
-    assert "again     simswarm run tiny.yaml --seed 1" in out
-    assert f"replay    simswarm replay {newest(here).path.relative_to(here)}" in out
+    assert out.count("  note  ") == 1  # 'comes up' passed before the first fault
+    assert re.findall(r" simswarm (.*)", out) == [
+        f"view {newest(here).path.relative_to(here)}",
+        "sweep tiny.yaml --seeds 1..20",
+    ]
     assert err == ""
 
 
@@ -130,7 +131,8 @@ def test_a_failed_expectation_exits_with_1_and_names_its_line(cli, here):
     assert code == 1
     assert "FAIL  comes up" in out
     assert "at fail.yaml:8" in out
-    assert "version   simswarm" in out
+    assert re.findall(r" simswarm (\w+)", out) == ["view", "run"]
+    assert "again     simswarm run fail.yaml --seed 1" in out
 
 
 def test_an_undecided_run_exits_with_3(cli):
@@ -524,10 +526,9 @@ def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, 
     code, out, err = cli("run", file, *flags, "--set", "env.API_KEY=hunter2", "--format", "json")
     assert code == 0
     assert json.loads(out)["services"]["web"]["image"] == "nginx:1"
-    again = re.search(r"again +simswarm (.*)", err)[1]
-    assert again == (
-        "run v.yaml --env-file prod.env --env API_KEY --env DB_PASSWORD --env 'X=$1' --seed 1"
-    )
+    arguments = "v.yaml --env-file prod.env --env API_KEY --env DB_PASSWORD --env 'X=$1'"
+    assert f"simswarm sweep {arguments} --seeds" in err
+    assert newest(here).meta["command"] == f"simswarm run {arguments} --seed 1"
     assert b"hunter2" not in newest(here).path.read_bytes()
     assert "hunter2" not in newest(here).lock + json.dumps(newest(here).meta) + out + err
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.cli.show import print_footer
 from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.loading.load import load_scenario
 
@@ -25,16 +24,6 @@ def test_the_token_of_another_seed_gets_a_hint_that_does_not_hide_the_failure() 
     join, label = simswarm.run(JOIN % FOREIGN_TOKEN).unmet_premises
     assert SUBSTITUTION in str(join)
     assert "may_fail" not in join.advice + label.advice
-
-
-@pytest.mark.parametrize(("token", "is_tied"), [(FOREIGN_TOKEN, True), (SUBSTITUTION, False)])
-def test_a_sweep_is_recommended_only_without_a_literal_token(
-    token: str, is_tied: bool, capsys: pytest.CaptureFixture[str]
-) -> None:
-    print_footer(simswarm.run(JOIN % token), ["session.yaml"], None)
-    output = "".join(capsys.readouterr())
-    assert ("only for one seed" in output) is is_tied
-    assert ("use `sweep` for probabilities" in output) is not is_tied
 
 
 @pytest.mark.parametrize(

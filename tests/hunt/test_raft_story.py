@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.cli.show import print_footer
+from simswarm.cli.app import run as run_cli
 from simswarm.runner.results.run import Run
 
 
@@ -57,8 +57,10 @@ def test_the_network_heals_only_after_a_network_fault():
     assert tell("{at: 600ms, partition: m1, for: 100ms}").count("the network heals") == 1
 
 
-def test_the_footer_does_not_recommend_sweep(capsys):
-    print_footer(run_events("{at: 600ms, crash: m1}"), ["a.yaml"], None)
-    output = "".join(capsys.readouterr())
-    assert "one random run" in output
+def test_the_footer_does_not_recommend_sweep(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "a.yaml").write_text(run_events("{at: 600ms, crash: m1}").lock())
+    assert run_cli(["run", "a.yaml"]) == 0
+    output = capsys.readouterr().out
+    assert "again     simswarm run a.yaml" in output
     assert "sweep" not in output
