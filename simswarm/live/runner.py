@@ -55,7 +55,6 @@ from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
@@ -106,8 +105,6 @@ class RealTimeRunner(ScenarioRunner):
         """The reason why there is no verdict; empty if there is one."""
         self._last_host_fault = ""
         self._disturbed_until: Instant = 0
-        self._failed_commands: dict[str, str] = {}
-        """Commands whose last try failed during a fault of this machine, with the error."""
         self._origin_moved: Duration = 0
         self._traffic: LiveTraffic | None = None
         if world.fleet is not None:
@@ -122,7 +119,6 @@ class RealTimeRunner(ScenarioRunner):
                 machine.name: machine.zone for machine in scenario.cluster.machines
             }
         Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
-        world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
     def form(self, progress: Progress | None = None) -> None:
@@ -211,27 +207,22 @@ class RealTimeRunner(ScenarioRunner):
         """Describe the work left unfinished due to an unplanned machine fault, or return ""."""
         if not self._last_host_fault:
             return ""
-        missing = self._live.missing()
+        missing, view = self._live.missing(), self.simulation.view
+        failed = [
+            f"'{command.text}' failed: {command.error}"
+            for command in view.event_log.find_commands_failed_during_host_fault()
+        ]
+        if view.host_fault:
+            failed += self.simulation.actions.patches.failures
         if missing:
             left = f"{', '.join(missing)} was down when the run ended"
-        elif self._failed_commands:
-            left = "; ".join(
-                f"'{method}' failed: {error}" for method, error in self._failed_commands.items()
-            )
+        elif failed:
+            left = "; ".join(failed)
         elif self.simulation.clients.open:
             left = "a command was still in progress when the run ended"
         else:
             return ""
         return f"{left}, perhaps because {self._last_host_fault}"
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Track the scenario commands that failed during an unplanned machine fault."""
-        if record.kind == "call":
-            method, error = str(record.get("method")), record.get("error")
-            if error is None:
-                self._failed_commands.pop(method, None)
-            elif self.simulation.view.host_fault:
-                self._failed_commands[method] = str(error)
 
     def _on_host_fault(self, at: Instant, text: str) -> None:
         """Record an unplanned fault of the local machine, such as a stall, that ended at `at`."""

@@ -33,6 +33,7 @@ from simswarm.docker.flags import UsageError
 from simswarm.docker.wording import reword_for_versions
 from simswarm.runner.images import EngineImageCommands, build_digest_lookup
 from simswarm.runner.local_volumes import local_volume_to_json
+from simswarm.runner.state.event_log import Attempt
 from simswarm.runner.state.events import Deployment, build_stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario, actions
@@ -69,8 +70,8 @@ class ClientRequest:
     """
     on_done: Callable[[Done], None] | None = None
     """Called with the result of the last attempt."""
-    on_attempt: Callable[[str, Instant, str], None] | None = None
-    """Called after every attempt with the node, the time, and the error (empty for a success)."""
+    on_attempt: Callable[[Attempt], None] | None = None
+    """Called with the result of every attempt."""
     on_result: Callable[[Value, Result], None] | None = None
     """Called with each request that the command has sent, and its response."""
     event: str | None = None
@@ -214,9 +215,11 @@ class Clients:
             # A listing may be empty, and an attempt without a response may have removed the stack.
             is_checked = "stack services" not in request.method and not request.undecided
             missing = find_missing_stack(done.output) if is_checked else ""
-            request.on_attempt(attempt.target, self._world.t, error or missing)
-        may_have_effect = done.output or request.undecided
-        results.record_command(request.occurrence, "" if may_have_effect else error)
+            was_refused = bool(error) and not done.output and not request.undecided
+            node, had_host_fault = attempt.target, bool(self._view.host_fault)
+            request.on_attempt(
+                Attempt(node, self._world.t, error or missing, was_refused, had_host_fault)
+            )
         if request.occurrence and results.response_times.get(request.occurrence) is None:
             results.response_times[request.occurrence] = self._world.t
         if request.deploys is not None and not (error and request.may_fail):

@@ -175,9 +175,8 @@ class Cluster:
         if self._runner.begin_failure:
             raise NotConverged(self._runner.begin_failure)
         self._action_count = 0
-        self._unchecked_commands: dict[int, str] = {}
-        """The verbs of the actions whose commands must still succeed, by action number."""
-        self._raised_actions: set[int] = set()
+        self._log = self._runner.simulation.view.event_log
+        self._reported_actions: set[int] = set()
         """The numbers of the actions whose failure the caller has received as `CommandFailed`."""
         self._files = NamedFiles(Path())
         self._env = SwarmEnvironment(self._advance_simulation_to, self._send_command_line)
@@ -259,15 +258,12 @@ class Cluster:
 
     def _raise_if_action_failed(self) -> None:
         """Raise `CommandFailed`, once, for an action whose command has failed since `act`."""
-        executor = self._runner.simulation.actions
-        for number, verb in list(self._unchecked_commands.items()):
-            if executor.commands_ended[number] < executor.commands_sent[number]:
-                continue
-            del self._unchecked_commands[number]
-            if reason := executor.failures.get(number):
-                self._raised_actions.add(number)
+        for number, event, _, reason, _ in self._log.find_known_failures():
+            states = {command.state for command in self._log.list_commands(number)}
+            if states == {"finished"} and number not in self._reported_actions:
+                self._reported_actions.add(number)
                 hint = "if that is intended, pass may_fail=True"
-                raise CommandFailed(f"the earlier action '{verb}' failed: {reason} ({hint})")
+                raise CommandFailed(f"the earlier action '{event.verb}' failed: {reason} ({hint})")
 
     def _advance_to(self, to: Instant) -> None:
         require_end_within_limit(to)
@@ -397,18 +393,15 @@ class Cluster:
         (verb,) = action
         instead = "use `yield swarm.env.docker('node update --availability …')`"
         self._env.require_outside_process(f"{verb}(…)", instead)
-        trace_length, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
+        limit = self._runner.end + COMMAND_LIMIT
         self.act(**action)
         number = self._action_count
-        self._unchecked_commands.pop(number, None)  # It is checked below.
-        while self._runner.simulation.clients.open and self._runner.end < limit:
+        while self._log.is_running(number) and self._runner.end < limit:
             self._advance_to(self._runner.end + STEP)
-        calls = [
-            record for record in self._runner.world.trace[trace_length:] if record.kind == "call"
-        ]
-        if calls and calls[-1].get("error"):
-            self._raised_actions.add(number)
-            raise CommandFailed(calls[-1].get("error"))
+        for command in self._log.list_commands(number):
+            if command.error:
+                self._reported_actions.add(number)
+                raise CommandFailed(command.error)
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
@@ -533,8 +526,6 @@ class Cluster:
         self._action_count += 1
         executor = self._runner.simulation.actions
         done = executor.perform(self._action_count, event)
-        if executor.commands_sent[self._action_count] and not event.may_fail:
-            self._unchecked_commands[self._action_count] = event.verb
         if event.undo_after is not None:
             self._runner.world.env.call_in(event.undo_after, partial(executor.undo, event), done)
 

@@ -4,14 +4,14 @@ Actions such as `scale` or `drain` become docker commands; faults change the wor
 
 Invariants:
     I1. Every event is recorded when it fires, with the nodes that its targets resolved to.
-    I2. An action without effect gives a warning, and `action_results` records it.
+    I2. An action without effect gives a warning, and the `EventLog` records it.
 
 Events are scheduled in `timeline.py`. Docker commands are implemented in `docker/client/`.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import combinations, product
@@ -31,7 +31,7 @@ from simswarm.runner.patching import PatchRunner
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import convert_link_fault
 from simswarm.runner.single_requests import SingleRequests
-from simswarm.runner.state.event_log import EventLog, Firing
+from simswarm.runner.state.event_log import Command, Firing
 from simswarm.runner.state.events import format_occurrence_id
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.instant_faults import InstantFaults
@@ -43,7 +43,7 @@ from simswarm.runner.topology_faults import (
     find_named_switches,
     find_outgoing_links,
 )
-from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
+from simswarm.scenario.grammar.moments import NEMESIS
 from simswarm.scenario.grammar.targets import Group, Target, serialize_target
 from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import Event, Scenario, actions
@@ -103,24 +103,20 @@ class EventExecutor:
         self._observe = partial(world.observe, "", "event")
         self._view = view
         self._clients = clients
-        self.requests = requests
-        self.calls = RecordedCalls(world, view.addresses, clients.adapt)
+        self._requests = requests
+        self._calls = RecordedCalls(world, view.addresses, clients.adapt)
         self.patches = PatchRunner(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
         self._images = ImageEventHandler(world, scenario)
         self._image_steps = image_steps
         self._registry = build_digest_lookup(world, scenario)
-        self._number = 0
-        """The index of the current event in the file."""
-        self._firing = Firing()
+        self._firing: Firing
         """The result of the current event so far."""
-        self.log = EventLog()
+        self._log = view.event_log
         self._instant_faults = InstantFaults()
         self._firings: dict[int, int] = {}
         """The number of firings of each event."""
-        self.repeated_crashes: dict[int, Event] = {}
-        """The one-time `crash` events whose targets were all down already, by their number."""
         self._faults: dict[int, Event] = {}
         """Network faults that have not been undone, and the events that caused them."""
         self._overlaps: defaultdict[tuple[str, str], list[_Overlap]] = defaultdict(list)
@@ -133,13 +129,8 @@ class EventExecutor:
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
         self.fault_times: list[Instant] = []
-        self.failures: dict[int, str] = {}
-        """Events that did nothing or whose command failed, without `may_fail`: event number → the
-        first reason. A served swarm reports these at once; verdicts use `log`."""
-        self.commands_sent, self.commands_ended = Counter[int](), Counter[int]()
-        """The numbers of commands by event index, excluding commands that have `retry`."""
-        self.command_listeners: dict[int, Callable[[Done], None]] = {}
-        """The callbacks that receive the result of a command without `retry`, by event index."""
+        self.listeners: dict[int, Callable[[Any], None]] = {}
+        """Event index → the callback for the response to its command, call or request."""
 
     def perform(self, number: int, event: Event) -> UndoAction:
         """Execute an event's action, and return the information needed to undo it."""
@@ -147,7 +138,7 @@ class EventExecutor:
             raise InvalidSpec(f"'{key}' is supported only in a Raft-only hunt, not in a full swarm")
         count = self._firings[number] = self._firings.get(number, 0) + 1
         occurrence = None if event.id is None else format_occurrence_id(event.id, count)
-        self._number, self._firing = number, Firing(occurrence)
+        self._firing = Firing(number, event, occurrence)
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
             self.fault_times.append(self._world.t)
@@ -156,9 +147,7 @@ class EventExecutor:
         # A crash has an effect even if the node is restarted at once.
         if event.undo_after == 0 and event.crash is None and not self._firing.missed:
             self._firing.missed = f"'for: 0s' reverts the {event.verb} event as soon as it fires"
-        if self._firing.missed and not event.may_fail:
-            self.failures.setdefault(number, self._firing.missed)
-        self.log.add(number, event, self._firing)
+        self._log.add(self._firing)
         self._world.observe_routes()
         return done
 
@@ -247,7 +236,8 @@ class EventExecutor:
         return [] if nodes else [f"{event.verb}: the target matches no node"]
 
     def _resolve_nodes(self, targets: Sequence[Target], field: str) -> tuple[str, ...]:
-        number, count = self._number, self._firings[self._number]
+        number = self._firing.number
+        count = self._firings[number]
         # every firing of an event draws its own random targets
         suffix = f"/{count}" if count > 1 else ""
         stream = self._entropy.fork(f"targets/{number}/{field}{suffix}")
@@ -284,18 +274,14 @@ class EventExecutor:
             reason = ""
         else:
             reason = idle
-        self._view.action_results.record_event(
-            self._firing.occurrence,
-            "" if event.is_judged_without_effect else reason,
-            is_read_only=_is_read_only(event.action),
-        )
+        if not _is_read_only(event.action):
+            self._view.action_results.event_count += 1
+        firing = self._firing
         # a node that is down or paused already has the fault that the event asks for
         is_already_active = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
-        if reason and not is_already_active and not isinstance(event.action, actions.Note):
-            if not event.may_fail:
-                self.failures.setdefault(self._number, reason)
-            if not is_redundant:
-                self._firing.missed = self._firing.missed or reason
+        firing.idle, firing.is_satisfied = reason, is_already_active or event.note is not None
+        if not firing.is_satisfied and not is_redundant:
+            firing.missed = firing.missed or reason
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
@@ -310,12 +296,8 @@ class EventExecutor:
 
     def _record_note(self, event: Event, action: actions.Note) -> UndoAction:
         """Record a `note` event, which has no effect if the event that it follows had none."""
-        idle = self._view.action_results.idle
-        match event.trigger:
-            case AfterEvent(id) if id in idle:
-                self._record_firing(event, (), action.text, idle=idle[id])
-            case _:
-                self._record_firing(event, (), action.text)
+        earlier = None if event.after is None else event.after.id
+        self._record_firing(event, (), action.text, idle=self._log.explain_no_effect(earlier))
         return UndoAction()
 
     # ── operators ────────────────────────────────────────────────────────────────────────────
@@ -332,19 +314,19 @@ class EventExecutor:
         if idle:
             return UndoAction()
         if isinstance(action, actions.Update):
-            self._watch_update(event, request, action.service)
+            self._watch_update(request, action.service)
         self._send_request(event, request)
         if not isinstance(action, actions.Drain | actions.PauseNode):
             return UndoAction(nodes)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
-        end.event, end.occurrence = event.id, self._firing.occurrence
+        end.event = event.id
         return UndoAction(nodes, partial(self._clients.ask, end))
 
-    def _watch_update(self, event: Event, request: ClientRequest, service: str) -> None:
+    def _watch_update(self, request: ClientRequest, service: str) -> None:
         """Arrange to report an update that neither changes a service nor restarts its rollout."""
         if not self._has_unfinished_update(service):
-            request.on_result = partial(self._check_update, self._number, event, self._firing)
+            request.on_result = partial(self._check_update, self._firing)
 
     def _has_unfinished_update(self, name: str) -> bool:
         """Return True if a rollout is paused or in progress; any update then starts it again."""
@@ -353,9 +335,7 @@ class EventExecutor:
         finished = UpdateState.COMPLETED, UpdateState.ROLLBACK_COMPLETED
         return status is not None and status.state not in finished
 
-    def _check_update(
-        self, number: int, event: Event, firing: Firing, request: Value, result: Result
-    ) -> None:
+    def _check_update(self, firing: Firing, request: Value, result: Result) -> None:
         """Warn about an update that left the service's spec as it is.
 
         An `update` event then counts as having had no effect. A `docker` event doesn't, because it
@@ -363,7 +343,7 @@ class EventExecutor:
         """
         if not isinstance(request, UpdateService) or not isinstance(result, ServiceResult):
             return
-        spec = result.service.spec
+        event, spec = firing.event, result.service.spec
         if spec != result.service.previous_spec:
             return
         force = "force: true" if event.update else "--force"
@@ -371,12 +351,9 @@ class EventExecutor:
             f"the update changed nothing in {spec.name}; to replace its tasks anyway, add '{force}'"
         )
         if event.update:
-            firing.missed = message
-        if self.log.has_taken_effect(number):
-            return
-        self._add_warning(event, message)
-        if event.update and not event.may_fail:
-            self.failures.setdefault(number, message)
+            firing.idle = firing.missed = message
+        if not self._log.has_taken_effect(firing.number):
+            self._add_warning(event, message)
 
     def _send_request(self, event: Event, request: ClientRequest) -> None:
         request.event, request.may_fail = event.id, bool(event.may_fail)
@@ -386,27 +363,21 @@ class EventExecutor:
         if request.occurrence is not None:
             self._view.action_results.response_times.setdefault(request.occurrence, None)
         if request.retry is None:
-            self.commands_sent[self._number] += 1
-            request.on_done = partial(self._on_command_done, self._number, event, self._firing)
+            command.state = "running"
+            request.on_done = partial(self._on_command_done, self._firing, command)
         self._clients.ask(request)
 
-    def _on_command_done(self, number: int, event: Event, firing: Firing, done: Done) -> None:
-        self.commands_ended[number] += 1
-        if (
-            event.update
-            and firing.missed
-            and firing.occurrence
-            and not event.is_judged_without_effect
-        ):
-            self._view.action_results.idle[firing.occurrence] = firing.missed
+    def _on_command_done(self, firing: Firing, command: Command, done: Done) -> None:
+        command.state = "finished"
+        self._log.forget_if_successful(firing)
         for image in find_unpinned_images(done.warnings):
-            self._add_warning(
-                event, f"image {image} could not be accessed on a registry to record its digest"
-            )
-        if done.error and not event.may_fail:
-            self.failures.setdefault(number, without_secrets(done.error).strip())
-        if number in self.command_listeners:
-            self.command_listeners.pop(number)(done)
+            message = f"image {image} could not be accessed on a registry to record its digest"
+            self._add_warning(firing.event, message)
+        self._notify_listener(firing.number, done)
+
+    def _notify_listener(self, number: int, response: object) -> None:
+        if number in self.listeners:
+            self.listeners.pop(number)(response)
 
     def _start_patch(self, event: Event, action: actions.Patch) -> UndoAction:
         nodes, remarks = self._resolve_targets(event, action.target)
@@ -456,7 +427,7 @@ class EventExecutor:
         nodes = () if request.host is None else (request.host,)
         self._record_firing(event, nodes, f"docker {without_secrets(request.method)}")
         if action.parsed is not None and isinstance(action.parsed.command, UpdateCommand):
-            self._watch_update(event, request, action.parsed.command.service)
+            self._watch_update(request, action.parsed.command.service)
         self._send_request(event, request)
         return UndoAction()
 
@@ -467,7 +438,7 @@ class EventExecutor:
             )
             return UndoAction()
         self._record_firing(event, (action.node,), action.text)
-        self.calls.perform(self._number, event.id, action)
+        self._calls.perform(event.id, action, partial(self._notify_listener, self._firing.number))
         return UndoAction()
 
     # ── clients ──────────────────────────────────────────────────────────────────────────────
@@ -480,8 +451,9 @@ class EventExecutor:
                 self._record_firing(event, (), text, [f"there is no node {name}"], idle=True)
                 return UndoAction()
         self._record_firing(event, (action.node,), text)
-        entropy = self._entropy.fork(f"request/{self._number}/{self._firings[self._number]}")
-        self.requests.send(self._number, action, entropy)
+        number = self._firing.number
+        entropy = self._entropy.fork(f"request/{number}/{self._firings[number]}")
+        self._requests.send(action, entropy, partial(self._notify_listener, number))
         return UndoAction()
 
     def _bind_ports(self, event: Event, action: actions.BindPorts) -> UndoAction:
@@ -525,8 +497,6 @@ class EventExecutor:
             state = f"{'are' if len(idle) > 1 else 'is'} {current_state}"
             remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
         is_idle = not affected and not switches
-        if is_idle and nodes and event.verb == "crash" and event.every is None:
-            self.repeated_crashes[self._number] = event
         # `restart: all` is a common way to end whatever crashes there were, if any.
         is_ending = isinstance(action, actions.Restart | actions.Resume)
         is_redundant = is_ending and bool(nodes) and not (wiped and event.verb == "restart")

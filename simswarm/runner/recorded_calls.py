@@ -30,10 +30,8 @@ class RecordedCalls:
         self._world, self._addresses, self._adapt = world, addresses, adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
-        self.listeners: dict[int, OnReply] = {}
-        """The callbacks that receive the responses, by event index."""
 
-    def perform(self, number: int, id: str | None, action: actions.Call) -> None:
+    def perform(self, id: str | None, action: actions.Call, listener: OnReply) -> None:
         """Send a `call` event's request, cancel an earlier request, or change a node's address."""
         if action.advertise is not None:
             self._addresses.advertise(action.node, parse_endpoint(action.advertise))
@@ -42,14 +40,14 @@ class RecordedCalls:
             self._world.cancel_call(self._open.pop(action.cancel or "", 0))
             return
         timeout = FOREVER if _is_streaming_call(action) else RESPONSE_TIMEOUT
-        on_reply = partial(self._on_reply, number, id, action, self._world.t)
+        on_reply = partial(self._on_reply, listener, id, action, self._world.t)
         call = self._world.call(action.node, self._adapt(action.request), on_reply, timeout)
         if id is not None:
             self._open[id] = call
 
     def _on_reply(
         self,
-        number: int,
+        listener: OnReply,
         id: str | None,
         action: actions.Call,
         sent: Instant,
@@ -68,8 +66,7 @@ class RecordedCalls:
                 error=f"{action.node} does not answer" if result is None else error,
                 duration=(self._world.t - sent) / 1e9,
             )
-        if number in self.listeners:
-            self.listeners[number](result)
+        listener(result)
 
 
 def _is_streaming_call(action: actions.Call) -> bool:

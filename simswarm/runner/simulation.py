@@ -212,7 +212,7 @@ class Simulation:
 
         If the run ends at the time `end`, a fault that begins only then has no effect either.
         """
-        failures = [*self.actions.log.find_failures(end), *self.timeline.find_unfired_events()]
+        failures = [*self.view.event_log.find_failures(end), *self.timeline.find_unfired_events()]
         return sorted(failures, key=lambda failure: failure.number)
 
     def describe_stale_routes(self) -> str:

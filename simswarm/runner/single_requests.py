@@ -23,7 +23,7 @@ from simswarm.worlds.sim.traffic.tcp import generate_backoff_timeouts
 
 @dataclass(slots=True, eq=False)
 class _OpenRequest:
-    number: int
+    on_outcome: Callable[[Outcome], None]
     action: actions.Request
     entropy: Entropy
     sent: Instant
@@ -35,13 +35,13 @@ class SingleRequests:
 
     def __init__(self, servers: Servers, view: ClusterView) -> None:
         self._servers, self._world, self._view = servers, servers.world, view
-        self.listeners: dict[int, Callable[[Outcome], None]] = {}
-        """The callbacks that receive the outcomes, by event index."""
 
-    def send(self, number: int, action: actions.Request, entropy: Entropy) -> None:
-        """Send the request of the event with the index `number`. Its nodes must exist."""
+    def send(
+        self, action: actions.Request, entropy: Entropy, on_outcome: Callable[[Outcome], None]
+    ) -> None:
+        """Send the request of an event. Its nodes must exist."""
         delays = generate_backoff_timeouts(SYN_TIMEOUT)
-        self._connect(_OpenRequest(number, action, entropy, self._world.now, delays))
+        self._connect(_OpenRequest(on_outcome, action, entropy, self._world.now, delays))
 
     def _connect(self, request: _OpenRequest) -> None:
         """Hand the request to its entry node, or retry as TCP does while the node is cut off."""
@@ -100,5 +100,4 @@ class SingleRequests:
             cause=outcome.root_cause_outcome.cause or None,
             duration=outcome.latency / SECOND,
         )
-        if request.number in self.listeners:
-            self.listeners[request.number](outcome)
+        request.on_outcome(outcome)

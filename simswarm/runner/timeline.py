@@ -214,10 +214,6 @@ class Timeline:
         self._required = max(ends)
         return self._required
 
-    def is_repeated(self, number: int) -> bool:
-        """Return True if the event with this number repeats periodically (`every`)."""
-        return number in self._plan and self._plan[number].event.every is not None
-
     def find_unfired_events(self) -> list[FailedEvent]:
         """Return the events that have not fired, in file order, each with the reason."""
         return [

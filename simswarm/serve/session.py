@@ -118,7 +118,6 @@ class Session:
         self.addresses = self.runner.simulation.view.addresses
         assert isinstance(self.world.trace, TraceStore)
         self.world.trace.blocks_in_memory = 0  # a session may last for days
-        self._listeners = self.runner.simulation.actions.calls.listeners
         events = self.runner.scenario.events
         self.event_ids = [event.id for event in events if event.id is not None]
         self.waiting: list[tuple[Event, bool]] = []
@@ -385,31 +384,16 @@ class Session:
 
     async def call(self, node: str, request: Value, text: str) -> Result | None:
         """Send a request to a node; return its response, or None if the node doesn't respond."""
-        responses, number = asyncio.Queue[Result | None](), self._event_count
-
-        def receive(result: Result | None) -> None:
-            self._calls -= 1
-            del self._listeners[number]
-            responses.put_nowait(result)
-
-        self._listeners[number] = receive
-        self._calls += 1
         call = actions.Call(node=node, text=text, request=request)
-        self.inject(Event.model_construct(id=None, call=call))
-        return await responses.get()
+        return await self._inject_and_wait(
+            Event.model_construct(id=None, call=call), asyncio.Queue[Result | None]()
+        )
 
     async def run_docker(self, action: actions.Docker) -> Done:
         """Run a docker command as a recorded event, and return its result."""
-        results = asyncio.Queue[Done]()
-
-        def receive(done: Done) -> None:
-            self._calls -= 1
-            results.put_nowait(done)
-
-        self.runner.simulation.actions.command_listeners[self._event_count] = receive
-        self._calls += 1
-        self.inject(Event.model_construct(id=None, docker=action))
-        return await results.get()
+        return await self._inject_and_wait(
+            Event.model_construct(id=None, docker=action), asyncio.Queue[Done]()
+        )
 
     def advertise(self, node: str, endpoint: Endpoint) -> None:
         """Change a node's address, and record the change because later events may refer to it."""
@@ -425,18 +409,19 @@ class Session:
         """
         if not self.runner.scenario.cluster.requests:
             raise FailedPrecondition("a request needs the setting cluster.requests=on")
-        outcomes, number = asyncio.Queue[Outcome](), self._event_count
-        listeners = self.runner.simulation.actions.requests.listeners
+        return await self._inject_and_wait(
+            Event.model_construct(id=None, request=request), asyncio.Queue[Outcome]()
+        )
 
-        def receive(outcome: Outcome) -> None:
+    async def _inject_and_wait(self, event: Event, responses: asyncio.Queue[PartT]) -> PartT:
+        def receive(response: PartT) -> None:
             self._calls -= 1
-            del listeners[number]
-            outcomes.put_nowait(outcome)
+            responses.put_nowait(response)
 
-        listeners[number] = receive
+        self.runner.simulation.actions.listeners[self._event_count] = receive
         self._calls += 1
-        self.inject(Event.model_construct(id=None, request=request))
-        return await outcomes.get()
+        self.inject(event)
+        return await responses.get()
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 

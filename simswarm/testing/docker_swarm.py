@@ -293,19 +293,13 @@ class DockerSwarm:
     def _find_new_failures(self) -> dict[int, str]:
         """Return the errors of failed scenario events not yet reported, keyed by event index."""
         runner = self._session.runner
-        scenario, simulation = runner.scenario, runner.simulation
         # An expectation may yet read a command's error, and a later firing may succeed.
-        may_be_intended = bool(scenario.expect or scenario.nemesis)
-        skipped = self._reported_events | {
-            failure.number
-            for failure in simulation.find_failed_events()
-            if failure.cause == "command" and may_be_intended
-        }
-        failures = simulation.actions.failures
+        may_be_intended = bool(runner.scenario.expect or runner.scenario.nemesis)
         return {
-            number: reason
-            for number, reason in failures.items()
-            if number not in skipped and not simulation.timeline.is_repeated(number)
+            failure.number: failure.reason
+            for failure in runner.simulation.view.event_log.find_known_failures()
+            if failure.number not in self._reported_events and failure.event.every is None
+            if not (failure.cause == "command" and may_be_intended)
         }
 
     def _raise_new_failures(self) -> None:

@@ -173,15 +173,15 @@ class RecordedCluster(Cluster):
         simulation = self._runner.simulation
         # A scenario reports such a crash in a note, but a test has no notes.
         failures = {
-            number: (event, _REPEATED_CRASH)
-            for number, event in simulation.actions.repeated_crashes.items()
+            firing.number: (firing.event, _REPEATED_CRASH)
+            for firing in self._log.find_repeated_crashes()
         }
         for failure in simulation.find_failed_events(end):
             failures[failure.number] = (failure.event, failure.reason)
         return {
             format_event_name(event, number): reason
             for number, (event, reason) in sorted(failures.items())
-            if not event.may_fail and number not in self._raised_actions
+            if not event.may_fail and number not in self._reported_actions
         }
 
     @property

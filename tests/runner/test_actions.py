@@ -265,6 +265,6 @@ def test_an_action_survives_locking(verb):
 )
 def test_an_action_whose_target_matches_no_node_leaves_the_run_undecided(verb):
     run, executor = run_with_executor(write_example(verb, target="zone=nowhere"))
-    assert "example" in executor._view.action_results.idle, "call _record_firing with idle"
+    assert executor._view.event_log.explain_no_effect("example"), "call _record_firing with idle"
     assert run.verdict == "undecided"
     assert [(premise.event, premise.cause) for premise in run.unmet_premises] == [(1, "target")]

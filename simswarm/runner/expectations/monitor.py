@@ -192,7 +192,7 @@ class ExpectationMonitor:
     def _had_effect(self, checker: ExpectationChecker) -> bool:
         """Return False if the occurrence that starts a check did nothing that it could judge."""
         id = find_starting_event(checker.check)
-        is_idle = id in self._view.action_results.idle
+        is_idle = self._view.event_log.explain_no_effect(id)
         return not is_idle or id in self._list_expected_refusals(checker.check)
 
     def _list_expected_refusals(self, check: model.Check) -> list[str]:
@@ -200,7 +200,7 @@ class ExpectationMonitor:
         if not any(_find_events_with_checked_output(check, self._view.event_times)):
             return []
         referenced = _find_referenced_events(check, self._view.event_times)
-        return [id for id in referenced if id in self._view.action_results.refused]
+        return [id for id in referenced if self._view.event_log.was_refused(id)]
 
     def _decide_verdict(
         self, checker: ExpectationChecker, end: Instant, may_fail: Container[str]
@@ -254,19 +254,19 @@ def _find_overriding_verdict(
     check: model.Check, view: ClusterView, may_fail: Container[str]
 ) -> tuple[Verdict, str] | None:
     """Return a verdict and reason if a precondition of the check failed, otherwise None."""
-    action_results = view.action_results
     if isinstance(check, model.Availability) and check.service is None:
         check = check.model_copy(update={"service": view.flows[check.flow or ""].service})
     missing = [
         f"{deployment.words} was not deployed: {error}"
-        for deployment, error in action_results.not_deployed.items()
+        for deployment, error in view.action_results.not_deployed.items()
         if _depends_on_deployment(check, deployment)
     ]
     if missing:
         return "fail", "; ".join(missing)
     for id in _find_referenced_events(check, view.event_times):
-        if id in action_results.idle and not (id in action_results.refused and id in may_fail):
-            return "undecided", f"event '{id}' had no effect: {action_results.idle[id]}"
+        reason = view.event_log.explain_no_effect(id)
+        if reason and not (view.event_log.was_refused(id) and id in may_fail):
+            return "undecided", f"event '{id}' had no effect: {reason}"
     return None
 
 

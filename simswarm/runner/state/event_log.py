@@ -1,6 +1,10 @@
-"""Records whether each event of a run took effect.
+"""Records whether each event of a run took effect. No other module keeps that answer.
 
-The effect of a failed event on the verdict is decided in `runner/premises.py`.
+The log stores what happened, whether or not it was intended; `may_fail` is applied by its readers:
+
+    find_failures          the verdict (`runner/premises.py`), and recordings
+    find_known_failures    callers that act on a running swarm: `Cluster`, `serve` and `play`
+    explain_no_effect      the expectations that refer to an event (`expectations/monitor.py`)
 """
 
 from __future__ import annotations
@@ -25,6 +29,19 @@ class ErrorResponse(NamedTuple):
     at: Instant
 
 
+class Attempt(NamedTuple):
+    """The result of one attempt to run a docker command."""
+
+    node: str
+    at: Instant
+    error: str
+    """Docker's error message, or an empty string after a success."""
+    was_refused: bool
+    """True if the attempt certainly changed nothing; one that timed out may have taken effect."""
+    had_host_fault: bool
+    """True if the machine of a live run had an unplanned fault at that time."""
+
+
 class FailedEvent(NamedTuple):
     """An event that has not taken effect. `number` is its index among the scenario's events."""
 
@@ -40,15 +57,23 @@ class Command:
     """A docker command issued by a scenario event, with the result of its latest attempt."""
 
     text: str
+    state: Literal["running", "finished", "background"] = "background"
+    """Callers wait for a running command, but not for a `patch` or a command with `retry`."""
     error: str | None = None
     """None until an attempt has ended; empty after a success."""
     responses: list[ErrorResponse] = field(default_factory=list)
+    may_have_effect: bool = False
+    """True once an attempt has ended without being refused."""
+    had_host_fault: bool = False
+    """True if the latest attempt ended during an unplanned fault of a live run's machine."""
 
-    def record_attempt(self, node: str, at: Instant, error: str) -> None:
-        """Record the end of an attempt; `error` is empty if the attempt succeeded."""
-        self.error = "; ".join(error.strip().splitlines())
-        if error:
-            self.responses.append(ErrorResponse(node, at))
+    def record_attempt(self, attempt: Attempt) -> None:
+        """Record the end of an attempt."""
+        self.error = "; ".join(attempt.error.strip().splitlines())
+        self.may_have_effect |= not attempt.was_refused
+        self.had_host_fault = attempt.had_host_fault
+        if attempt.error:
+            self.responses.append(ErrorResponse(attempt.node, attempt.at))
 
     def complete(self) -> None:
         """Record that the command has succeeded."""
@@ -59,8 +84,15 @@ class Command:
 class Firing:
     """One execution of an event's action."""
 
+    number: int
+    """The index of the event among the scenario's events."""
+    event: Event
     occurrence: str | None = None
     """The id of this occurrence of the event, or None if the event has no id."""
+    idle: str = ""
+    """The reason why the action changed nothing at all, such as a `heal` that found no fault."""
+    is_satisfied: bool = False
+    """True if being idle is no failure of the action: it is a `note`, or its fault was active."""
     missed: str = ""
     """The reason why the action missed a target; empty if it reached all of them."""
     commands: list[Command] = field(default_factory=list)
@@ -90,10 +122,26 @@ class Firing:
         """True if nothing is missing or pending so far."""
         return self.find_failure() is None and not self._explain_unobserved_effect()
 
+    @property
+    def refusal(self) -> str:
+        """The last error of the action's commands if all were refused, or an empty string."""
+        if any(command.may_have_effect for command in self.commands):
+            return ""
+        return next((command.error for command in reversed(self.commands) if command.error), "")
+
     def start_command(self, text: str) -> Command:
         """Register a docker command that must succeed for the event to take effect."""
         self.commands.append(Command(text))
         return self.commands[-1]
+
+    def find_known_failure(self) -> tuple[Cause, str] | None:
+        """Return the reason why the action has failed; None if it hasn't, or may still succeed."""
+        if reason := ("" if self.is_satisfied else self.idle) or self.missed:
+            return "target", reason
+        for command in self.commands:
+            if command.state == "finished" and command.error:
+                return "command", command.error
+        return None
 
     def find_failure(self, end: Instant | None = None) -> tuple[Cause, str] | None:
         """Return the reason why this execution of the event has had no effect, or None.
@@ -118,26 +166,86 @@ class EventLog:
     """Tracks the executions of scenario events until they are known to have taken effect."""
 
     def __init__(self) -> None:
-        self._firings: dict[int, tuple[Event, list[Firing]]] = {}
+        self._firings: dict[int, list[Firing]] = {}
+        """Event index → the event's executions up to the first success, and the latest one."""
+        self._occurrences: dict[str, Firing] = {}
+        """The executions that expectations can refer to, by the id of their occurrence."""
 
-    def add(self, number: int, event: Event, firing: Firing) -> None:
+    def add(self, firing: Firing) -> None:
         """Record one execution of an event. Its docker commands may still be running."""
-        if event.every is None and firing.fault_began is None and firing.has_taken_effect:
-            return  # a served swarm can get millions of events
-        _, firings = self._firings.setdefault(number, (event, []))
-        if not firings or not firings[-1].has_taken_effect:
-            firings.append(firing)
+        if firing.occurrence is not None:
+            self._occurrences[firing.occurrence] = firing
+        firings = self._firings.setdefault(firing.number, [])
+        if len(firings) > 1 and firings[-2].has_taken_effect:
+            firings.pop()
+        firings.append(firing)
+        self.forget_if_successful(firing)
+
+    def forget_if_successful(self, firing: Firing) -> None:
+        """Drop a one-time event that can no longer fail; a served swarm can get millions."""
+        is_final = firing.event.every is None and firing.fault_began is None
+        if is_final and not firing.idle and firing.has_taken_effect:
+            self._firings.pop(firing.number, None)
 
     def has_taken_effect(self, number: int) -> bool:
-        """Return True if any execution of an event that runs commands has taken effect."""
-        _, firings = self._firings[number]
-        return any(firing.has_taken_effect for firing in firings)
+        """Return True if any execution of an event with a running command has taken effect."""
+        return any(firing.has_taken_effect for firing in self._firings[number])
+
+    def list_commands(self, number: int) -> list[Command]:
+        """Return the commands of an event's latest execution; none if the event is forgotten."""
+        return self._firings[number][-1].commands if number in self._firings else []
+
+    def is_running(self, number: int) -> bool:
+        """Return True if an event has sent a command whose result its caller must wait for."""
+        return any(command.state == "running" for command in self.list_commands(number))
 
     def find_failures(self, end: Instant | None) -> Iterator[FailedEvent]:
-        """Yield the events that never took effect, with the reason for their first failure."""
-        for number, (event, firings) in self._firings.items():
-            failures = [failure for firing in firings if (failure := firing.find_failure(end))]
+        """Yield the events that never took effect, intended or not, with their first failure."""
+        return self._select_failures(lambda firing: firing.find_failure(end))
+
+    def find_known_failures(self) -> list[FailedEvent]:
+        """Return the events without `may_fail` that have failed already.
+
+        Unlike `find_failures`, this omits events that may still take effect, and includes those
+        that found nothing to do, such as the `restart` of a running node.
+        """
+        failures = self._select_failures(Firing.find_known_failure)
+        return [failure for failure in failures if not failure.event.may_fail]
+
+    def _select_failures(
+        self, find_failure: Callable[[Firing], tuple[Cause, str] | None]
+    ) -> Iterator[FailedEvent]:
+        for number, firings in self._firings.items():
+            failures = [failure for firing in firings if (failure := find_failure(firing))]
             if len(failures) == len(firings):
                 commands = (command for firing in firings for command in firing.commands)
                 responses = (response for command in commands for response in command.responses)
-                yield FailedEvent(number, event, *failures[0], tuple(responses))
+                yield FailedEvent(number, firings[0].event, *failures[0], tuple(responses))
+
+    def find_repeated_crashes(self) -> Iterator[Firing]:
+        """Yield the `crash` events whose targets were all down already."""
+        for first, *_ in self._firings.values():
+            if first.event.crash is not None and first.idle and first.is_satisfied:
+                yield first
+
+    def find_commands_failed_during_host_fault(self) -> Iterator[Command]:
+        """Yield the commands whose last attempt failed during a fault of a live run's machine."""
+        for number in self._firings:
+            for command in self.list_commands(number):
+                if command.error and command.had_host_fault:
+                    yield command
+
+    def explain_no_effect(self, occurrence: str | None) -> str:
+        """Return why an occurrence changed nothing, or "" if expectations can be judged on it.
+
+        With `may_fail`, they are judged after a one-time event that found nothing to do.
+        """
+        firing = self._occurrences.get(occurrence or "")
+        if firing is None:
+            return ""
+        is_optional = firing.event.may_fail and firing.event.every is None
+        return firing.refusal or ("" if is_optional else firing.idle)
+
+    def was_refused(self, occurrence: str) -> bool:
+        """Return True if an occurrence changed nothing because its commands were refused."""
+        return occurrence in self._occurrences and bool(self._occurrences[occurrence].refusal)

@@ -1,4 +1,4 @@
-"""Tracks when a scenario's events fired, which had no effect, and which deployments failed.
+"""Tracks when a scenario's events fired, and which deployments failed.
 
 The syntax of times is defined in `scenario/grammar/moments.py`. The effect of failed deployments on
 expectations is decided in `runner/expectations/monitor.py`.
@@ -96,45 +96,20 @@ def build_unprefixed_deployment(name: str, config: Config) -> Deployment:
 
 @dataclass(slots=True, eq=False)
 class ActionResults:
-    """The events and deployments that had no effect. A later success clears an earlier failure."""
+    """The progress of deployments and commands. Whether an event took effect is in `EventLog`."""
 
-    idle: dict[str, str] = field(default_factory=dict)
-    """Event id → the reason why the event had no effect."""
-    refused: dict[str, None] = field(default_factory=dict)
-    """The events in `idle` whose commands failed."""
     not_deployed: dict[Deployment, str] = field(default_factory=dict)
-    """Deployment → docker's error message."""
+    """Deployment → docker's error message. A later success clears an earlier failure."""
     unfinished: dict[str, str] = field(default_factory=dict)
     """Event id → reason, for long-running events (`patch`) that have not finished."""
     response_times: dict[str, Instant | None] = field(default_factory=dict)
     """Id of an event that has sent a command → the time of the first response, or None so far."""
     event_count: int = 0
     """The number of times that an event has fired, except for those that only observe."""
-    _succeeded: dict[str, None] = field(default_factory=dict)
-    """Ids of events whose command succeeded at least once."""
 
     def describe_pending_stacks(self) -> list[str]:
         """Return descriptions of the scenario's own stacks that are not deployed yet."""
         return [deployment.words for deployment in self.not_deployed if deployment.is_awaited]
-
-    def record_event(self, event: str | None, idle: str, *, is_read_only: bool = False) -> None:
-        """Record that an event fired. `idle` is the reason why it had no effect, or else ""."""
-        if not is_read_only:
-            self.event_count += 1
-        if event is not None and idle:
-            self.idle[event] = idle
-
-    def record_command(self, event: str | None, refusal: str) -> None:
-        """Record the result of an event's command. `refusal` is its error, or "" on success."""
-        if event is None:
-            return
-        if not refusal:
-            self._succeeded[event] = None
-            self.idle.pop(event, None)
-            self.refused.pop(event, None)
-        elif event not in self._succeeded:
-            self.idle[event] = "; ".join(refusal.splitlines())
-            self.refused[event] = None
 
     def is_command_in_flight(self, event: str, now: Instant) -> bool:
         """Return True if an event has sent a command that had no response before `now`."""

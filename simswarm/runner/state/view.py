@@ -10,6 +10,7 @@ from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.data_use import DataUse
+from simswarm.runner.state.event_log import EventLog
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import Container, GroundTruth
 from simswarm.runner.state.health_checks import HealthCheckUse
@@ -53,7 +54,7 @@ class ClusterView:
         self.health_checks = HealthCheckUse(self.committed)
         self.event_times = EventTimes()
         self.action_results = ActionResults()
-        """Events and deployments without effect."""
+        self.event_log = EventLog()
         self.versions = DEFAULT_CLIENT
         """The versions of the docker client that sends commands, and of the engines."""
         self._live_local_networks: dict[str, LocalNetworks] = {}

@@ -171,11 +171,6 @@ class Event(SourceLocatedModel):
         return self.every is not None and self.every.until is None and self.every.times is None
 
     @property
-    def is_judged_without_effect(self) -> bool:
-        """True if the expectations that refer to the event apply even if it does nothing."""
-        return bool(self.may_fail) and self.every is None
-
-    @property
     def verb(self) -> str:
         """The key of the event's action, such as `crash`."""
         return next(key for key in ACTIONS if getattr(self, key) is not None)

@@ -54,7 +54,7 @@ async def _get_simulation_status(request: ApiRequest) -> Json:
         "leader": simulation.view.truth.leader or None,
         "converged": simulation.convergence.is_stable(session.now),
         "violations": list_violations(session),
-        "failures": list(simulation.actions.failures.values()),
+        "failures": [failure.reason for failure in simulation.view.event_log.find_known_failures()],
     }
 
 
@@ -229,15 +229,6 @@ def _find_unused_images(session: Session, event: Event) -> list[str]:
     return [name for name in action.images if normalize(name) not in used]
 
 
-async def _wait_for_commands(session: Session, event_numbers: range) -> None:
-    """Wait until the docker commands of the given injected events have finished or timed out."""
-    executor = session.runner.simulation.actions
-    sent = {number: executor.commands_sent[number] for number in event_numbers}
-    await session.simulate_latency(RETURN_TIME)
-    while any(executor.commands_ended[number] < count for number, count in sent.items()):
-        await session.simulate_latency(RETURN_TIME)
-
-
 async def inject_event(session: Session, event: Event) -> list[str]:
     """Inject a result of `parse_event`, wait for its docker commands, and return any warnings.
 
@@ -255,9 +246,14 @@ async def inject_event(session: Session, event: Event) -> list[str]:
         f"no service currently uses the image {name}"
         for name in _find_unused_images(session, event)
     ]
-    numbers = range(first, session.event_count)
-    await _wait_for_commands(session, numbers)
-    if failures := [executor.failures[number] for number in numbers if number in executor.failures]:
+    log, numbers = session.runner.simulation.view.event_log, range(first, session.event_count)
+    await session.simulate_latency(RETURN_TIME)
+    while any(map(log.is_running, numbers)):
+        await session.simulate_latency(RETURN_TIME)
+    failures = [
+        failure.reason for failure in log.find_known_failures() if failure.number in numbers
+    ]
+    if failures:
         raise ApiError(409, f"the event has failed: {'; '.join(failures)}")
     return warnings
 
