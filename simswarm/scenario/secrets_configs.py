@@ -28,6 +28,7 @@ from simswarm.scenario.grammar.quantities import AnyText, Text
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import Kept, NamedFiles
+from simswarm.scenario.unset_variables import FillVariables
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, build_placeholder, fingerprint
 
 MAX_BYTES = 2_000_000
@@ -82,8 +83,8 @@ class Files(NamedTuple):
     client: ClientChoice = DEFAULT_CLIENT
     budget: SizeBudget | None = None
     """The size budget shared by a scenario's stacks and commands; None for a standalone stack."""
-    uses_placeholders: bool = False
-    """If True, the missing variables and files of a stack get placeholders, as an audit needs."""
+    fill_variables: FillVariables | None = None
+    """Replaces unset variables. If None, they are empty, as in Docker."""
     namespace: Namespace | None = None
     """The namespace of a stack that is read from its files; a locked stack contains its own."""
     search_path: Sequence[FilePath] = ()
@@ -150,7 +151,7 @@ class StackFiles:
         return content.data
 
     def _read_from_disk(self, kind: FileKind, path: str) -> SecretOrConfigData:
-        if not self._files.uses_placeholders:
+        if not self._files.named.is_untrusted:
             return _read_referenced_file(kind, path, self._files)
         with suppress(FileNotFoundError, NotADirectoryError):
             content = _read_referenced_file(kind, path, self._files)

@@ -45,9 +45,9 @@ from simswarm.analysis.audit.inputs.own_names import (
     name_volumes_of_renamed_stacks,
 )
 from simswarm.analysis.audit.results import StackResults
+from simswarm.analysis.audit.services.data_changes import find_abandoned_directories
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.docker.compose.model import NetworkConfig
-from simswarm.scenario.data_changes import find_abandoned_directories
 from simswarm.swarm.model.specs import Replicated
 
 _DEPLOY = describe_experiment(Deploy())

@@ -66,14 +66,11 @@ from simswarm.scenario.model.event import filter_action_keys
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.shipped import find_scenario, list_shipped_scenarios
-from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import (
     NamedFiles,
-    SearchPaths,
     UnreadableFileError,
     is_text,
     read_text,
-    redact_unrecognized_file_errors,
 )
 from simswarm.scenario.text.setting_files import resolve_file_names
 from simswarm.scenario.text.settings import (
@@ -84,6 +81,7 @@ from simswarm.scenario.text.settings import (
     split_path,
 )
 from simswarm.scenario.text.translate import Translator
+from simswarm.scenario.unset_variables import FillVariables
 
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
@@ -185,35 +183,6 @@ def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) 
     return require_valid(*_Loader(read_document(text), NamedFiles(folder)).run(settings)).scenario
 
 
-def read_untrusted_scenario(
-    source: str | FilePath,
-    settings: Settings,
-    confinement: Confinement,
-    search_paths: SearchPaths | None = None,
-) -> Reading:
-    """Load a scenario from an untrusted author, without revealing secrets in results or errors.
-
-    Secret variables are masked in every use, and configs are kept as fingerprints. Such a scenario
-    comes from a fresh checkout, so the missing variables and files of its stacks get placeholders.
-
-    Args:
-        source: The path of a file, or YAML text.
-        settings: Values that override those in the file, keyed by path.
-        confinement: The files that the scenario and its stacks may read.
-        search_paths: The stack files whose references are not relative to their own directory.
-
-    Raises:
-        ScenarioErrors: The scenario is invalid, refers to a forbidden file, or uses an unsupported
-            feature.
-    """
-    try:
-        named = NamedFiles.for_source(source, confinement, search_paths)
-        loader = _Loader(read_document(source), named)
-        return require_valid(*loader.run(settings))
-    except ScenarioErrors as errors:
-        raise ScenarioErrors(redact_unrecognized_file_errors(errors.problems)) from None
-
-
 def require_valid(
     reading: Reading | None, problems: list[Problem], *, runnable: bool = True
 ) -> Reading:
@@ -265,11 +234,21 @@ def check_merged_stacks(files: Sequence[FilePath], set: Settings) -> list[Proble
 
 
 def read_scenario(
-    source: str | FilePath, settings: Settings, *, keep_secrets: bool = False
+    source: str | FilePath,
+    settings: Settings,
+    *,
+    keep_secrets: bool = False,
+    named: NamedFiles | None = None,
+    fill_variables: FillVariables | None = None,
 ) -> tuple[Reading | None, list[Problem]]:
     """Load the valid parts of a scenario, and collect the problems instead of raising them.
 
-    If `keep_secrets` is True, secrets are not redacted, as a live run requires.
+    Args:
+        source: The path of a file, or YAML text.
+        settings: Values that override those in the file, keyed by path.
+        keep_secrets: If True, secrets are not redacted, as a live run requires.
+        named: The reader for the files that the scenario refers to. The default reads any file.
+        fill_variables: Replaces the unset variables of stacks, which are otherwise empty.
 
     Returns:
         The `Reading`, or None if the scenario's structure is invalid, and the list of problems.
@@ -278,7 +257,9 @@ def read_scenario(
         document = read_document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
-    return _Loader(document, NamedFiles.for_source(source), keep_secrets=keep_secrets).run(settings)
+    named = named or NamedFiles.for_source(source)
+    loader = _Loader(document, named, keep_secrets=keep_secrets, fill_variables=fill_variables)
+    return loader.run(settings)
 
 
 def read_document(source: str | FilePath) -> Document:
@@ -347,10 +328,11 @@ class _Loader:
         keep_secrets: bool = False,
         as_written: bool = False,
         is_interactive: bool = False,
+        fill_variables: FillVariables | None = None,
     ) -> None:
         self._is_interactive = is_interactive
         self._read_document, self._named, self._keep_secrets = document, named, keep_secrets
-        self._as_written = as_written
+        self._as_written, self._fill_variables = as_written, fill_variables
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
         """The names of the variables that come from files."""
@@ -540,7 +522,7 @@ class _Loader:
             keep_secrets=self._keep_secrets,
             variables=environment.values,
             client=get_client_and_engine_versions(prepared.get("cluster")),
-            uses_placeholders=self._named.is_untrusted,
+            fill_variables=self._fill_variables,
         )
         stacks = StackReader(self._read_document, settings)
         unread, prepared = prepared, stacks.load_referenced_files(prepared)

@@ -34,10 +34,10 @@ from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS, TOO_MANY_REPLICAS
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Document, Path, ZeroPaddedInt
-from simswarm.scenario.loading.placeholders import UnsetVariable, fill_unset_variables
 from simswarm.scenario.model.stack_settings import StackSettings
 from simswarm.scenario.secrets_configs import Files, LockedFiles, MissingFile, Namespace, StackFiles
 from simswarm.scenario.size_budget import MeteredVariables
+from simswarm.scenario.unset_variables import UnsetVariable
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.manager.controlapi.networks import validate_network
@@ -97,7 +97,7 @@ class LoadedStack(NamedTuple):
     """All files of the stack; `document` is the first."""
     namespace: Namespace | None = None
     unset_variables: tuple[UnsetVariable, ...] = ()
-    """The uses of variables that got placeholders (see `Files.uses_placeholders`)."""
+    """The uses of variables that got placeholders (see `Files.fill_variables`)."""
     missing_files: tuple[MissingFile, ...] = ()
     """The files that got placeholders."""
 
@@ -178,8 +178,7 @@ def _read_with_client_version(
         namespace = namespace or locked.namespace
         named, folder = StackFiles(files, locked), _choose_folder(files, namespace)
         variables = MeteredVariables(files.variables, named.budget)
-        if files.uses_placeholders:
-            compose_files, unset = _use_placeholders(compose_files, version, files)
+        compose_files, unset = _use_placeholders(compose_files, version, files)
         if purpose == "deploy":
             report.warn_about_empty_variables(compose_files, version, variables)
         config = load(compose_files, variables, version, named.read, folder, purpose)
@@ -219,12 +218,14 @@ def _use_placeholders(
     files: list[ComposeFile], version: str, context: Files
 ) -> tuple[list[ComposeFile], list[UnsetVariable]]:
     """Return the files with placeholders for their unset variables, and the replaced uses."""
+    if context.fill_variables is None:
+        return files, []
     try:
         contents = [file.data(client(version)) for file in files]
     except StackRefusal:
         return files, []  # Loading the files reports the error, with the right file name.
     stack = None if context.namespace is None else context.namespace.name
-    filled, unset = fill_unset_variables(contents, context.variables, stack)
+    filled, unset = context.fill_variables(contents, context.variables, stack)
     return [ComposeFile(file.name, data) for file, data in zip(files, filled, strict=True)], unset
 
 

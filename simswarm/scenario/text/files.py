@@ -11,7 +11,6 @@ from __future__ import annotations
 import codecs
 import errno
 import os
-import re
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
@@ -28,11 +27,6 @@ TEXT_NAME = "scenario"
 MAX_BYTES = 8_000_000
 _GROUP_OR_OTHERS_READ = 0o044
 """The read permission bits for group and others."""
-_TOP_KEY = re.compile(
-    r"""(^|[{,])[ \t]*["']?(simswarm|services|networks|volumes)["']? *:""", re.MULTILINE
-)
-SERVICES_WITHOUT_COLON = re.compile(r"^services[ \t]*(#.*)?[\r\n]+ +\S", re.MULTILINE)
-"""Matches a stack file whose key `services` lacks its colon."""
 
 Kept = Literal["content", "variables", "fingerprint"]
 """The part of a referenced file that is stored in bundles, HTML reports and recordings."""
@@ -184,7 +178,10 @@ class NamedFiles:
 
     @property
     def is_untrusted(self) -> bool:
-        """True if the scenario is untrusted, so errors must not reveal secrets or file content."""
+        """True if the scenario is untrusted, so errors must not reveal secrets or file content.
+
+        It comes from a fresh checkout, so the missing files of its stacks get placeholders.
+        """
         return self._confinement is not None
 
     @classmethod
@@ -288,30 +285,6 @@ class NamedFiles:
             if _is_owner_only(path) and not is_default_mode
             else ""
         )
-
-
-def redact_unrecognized_file_errors(problems: Sequence[Problem]) -> list[Problem]:
-    """Replace errors about unrecognized files with a generic error that leaks no content.
-
-    An untrusted author can name any file as a stack, such as `.env`, in order to read the error.
-    """
-    foreign = [
-        file
-        for file in dict.fromkeys(problem.file for problem in problems)
-        if _is_neither_stack_nor_scenario(file)
-    ]
-    message = "expected a stack file or a scenario, but found no key 'services' or 'simswarm'"
-    hint = "the file may be private, so it isn't quoted; `simswarm check` shows the details"
-    replaced = [Problem("E004", message, file, 1, 1, hint) for file in foreign]
-    return [*replaced, *(problem for problem in problems if problem.file not in foreign)]
-
-
-def _is_neither_stack_nor_scenario(file: str) -> bool:
-    try:
-        text = _normalize_newlines(read_text_file(FilePath(file)))
-    except UnreadableFileError:
-        return False
-    return not (_TOP_KEY.search(text) or SERVICES_WITHOUT_COLON.search(text))
 
 
 def _explain_outside_project(path: FilePath, folder: FilePath) -> str:

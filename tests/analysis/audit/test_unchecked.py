@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis import work_limit
 from simswarm.analysis.audit.checks.findings import build_findings
-from simswarm.analysis.audit.experiments import observation
+from simswarm.analysis.audit.experiments import observation, work_limit
 from simswarm.analysis.audit.experiments.evidence import ExpectedNodeFailure
 from simswarm.analysis.audit.experiments.kinds import Baseline, Crash, Release, TaskExit
 from simswarm.analysis.audit.experiments.observation import observe

@@ -11,12 +11,12 @@ import pytest
 import simswarm
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.untrusted import find_project_root
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.cli.variables import build_variable_overrides
 from simswarm.scenario.inference import find_service_references
 from simswarm.scenario.services import Services
-from simswarm.scenario.text.confinement import find_project_root
 from simswarm.swarm.base.errors import ScenarioError
 
 STACK = Path("stack.yml")

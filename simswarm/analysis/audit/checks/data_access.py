@@ -8,15 +8,15 @@ from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.data_risks import Caveat, DataRisk, Doubt, Loss
 from simswarm.analysis.audit.experiments.transition import Change
-from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.analysis.audit.services.storage import describe_location
-from simswarm.scenario.data_changes import (
+from simswarm.analysis.audit.services.data_changes import (
     KEEPS_OLD_VOLUME,
     find_continuations,
     find_first_hostname,
     get_volume_definition,
     is_volume_redefined,
 )
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.storage import describe_location
 from simswarm.scenario.data_locations import is_inside
 from simswarm.scenario.mount_contents import classify_path
 from simswarm.scenario.service_data import DataDirectory

@@ -33,15 +33,15 @@ from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect, Observation
 from simswarm.analysis.audit.experiments.transition import Change, Transition
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
-from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.analysis.audit.services.storage import describe_location
-from simswarm.runner.results.result import Json
-from simswarm.scenario.data_changes import (
+from simswarm.analysis.audit.services.data_changes import (
     KEEPS_OLD_VOLUME,
     find_abandoned_directories,
     find_continuations,
     is_volume_redefined,
 )
+from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.storage import describe_location
+from simswarm.runner.results.result import Json
 from simswarm.scenario.service_data import DataDirectory
 from simswarm.worlds.sim.machine.known_images import parse_major_version
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping
 
+from simswarm.analysis.audit.checks.traefik_routers import describe_label_mistakes
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.transition import Change
 from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.scenario.proxies import detect_proxy_program
 from simswarm.scenario.traefik.backends import Discovered, classify_backend, select_traefik_labels
-from simswarm.scenario.traefik.routers import describe_label_mistakes
 from simswarm.scenario.traefik.settings import Provider, read_provider
 from simswarm.swarm.model.specs import ServiceSpec
 

@@ -8,6 +8,7 @@ interactions.py   which services an experiment needs; isolation.py removes the o
 transition.py     the deploy over an older version, on a cluster from shared_cluster.py
 jobs.py           runs the scenarios on workers
 observation.py    records the effects of one run, with oom_kills.py
+work_limit.py     stops a run that takes too many steps
 evidence.py       verifies that the fault took effect
 weakness.py       what an experiment can reveal, and how severe that is
 """

@@ -14,7 +14,7 @@ from simswarm.analysis.audit.experiments.evidence import (
     find_pending_reason,
 )
 from simswarm.analysis.audit.experiments.oom_kills import OomKill, list_oom_kills
-from simswarm.analysis.work_limit import check_work_limit, describe_time_limit
+from simswarm.analysis.audit.experiments.work_limit import check_work_limit, describe_time_limit
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded

@@ -21,6 +21,7 @@ from simswarm.analysis.audit.inputs.own_names import (
     name_own_objects,
     name_volumes_of_renamed_stacks,
 )
+from simswarm.analysis.audit.services.data_changes import find_continuations
 from simswarm.analysis.audit.services.exclusions import (
     build_downsizing_overrides,
     find_oversized_services,
@@ -28,7 +29,6 @@ from simswarm.analysis.audit.services.exclusions import (
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.runner.results.result import Json
-from simswarm.scenario.data_changes import find_continuations
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes, count_required_nodes
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.service_data import DataDirectory

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum, auto
 
-from simswarm.analysis.surroundings import adapt_constraint, complete_cluster
+from simswarm.analysis.audit.inputs.cluster_settings import adapt_constraint, complete_cluster
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.assume import apply_assumed_settings
 from simswarm.scenario.loading.default_cluster import choose_capacity, choose_node_resources

@@ -26,7 +26,7 @@ from simswarm.worlds.sim.machine.images import find_matching_image_name
 from simswarm.worlds.sim.machine.known_images import KnownImage, find_known_image
 
 if TYPE_CHECKING:
-    from simswarm.worlds.live.image_inspection import ImageConfig
+    from simswarm.analysis.audit.inputs.image_inspection import ImageConfig
 
 _GRACEFUL_SIGNALS = ("QUIT", "3", "WINCH", "28")
 """The signals on which nginx, PHP-FPM and httpd finish their open requests before they exit."""
@@ -43,7 +43,7 @@ def add_inspected_images(audit_input: AuditInput) -> AuditInput:
         Unavailable: The Docker engine doesn't respond.
     """
     with needed_by("--inspect-images"):
-        from simswarm.worlds.live.image_inspection import inspect_images
+        from simswarm.analysis.audit.inputs.image_inspection import inspect_images
 
     containers = {spec.name: spec.task.container for spec in audit_input.scenario.services}
     names = list(dict.fromkeys(container.image for container in containers.values()))

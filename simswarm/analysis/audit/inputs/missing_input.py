@@ -1,6 +1,6 @@
 """Describes the variables and files that a stack lacks, and what an audit can't conclude then.
 
-`scenario/loading/placeholders.py` chooses the placeholders. A service whose image, mount or
+`placeholders.py` chooses the placeholders. A service whose image, mount or
 constraint is unknown still takes part in the experiments, because other services may depend on it,
 but nothing is reported about it.
 """
@@ -15,10 +15,10 @@ from pathlib import Path
 
 from simswarm.docker.compose.loader import FileKind
 from simswarm.docker.compose.stacks import add_stack_prefix
-from simswarm.scenario.loading.placeholders import Effect, Keys, UnsetVariable
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model.audit import Check
 from simswarm.scenario.secrets_configs import MissingFile
+from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
 
 _UNKNOWN_PARTS = {Effect.IMAGE: "image", Effect.MOUNT: "mounts", Effect.CONSTRAINT: "constraints"}
 _RELEASE_CHECKS: tuple[Check, ...] = ("broken-release", "deploy-loses-requests")

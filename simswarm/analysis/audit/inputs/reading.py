@@ -19,6 +19,10 @@ from simswarm.analysis.audit.inputs.audit_input import (
     AuditInput,
     list_stack_files,
 )
+from simswarm.analysis.audit.inputs.cluster_settings import (
+    dump_explicit_settings,
+    list_default_node_counts,
+)
 from simswarm.analysis.audit.inputs.declarations import read_stack_declarations
 from simswarm.analysis.audit.inputs.missing_input import collect_missing_input
 from simswarm.analysis.audit.inputs.options import InputOptions
@@ -40,7 +44,7 @@ from simswarm.analysis.audit.inputs.stack_sharing import (
     require_distinct_networks,
     require_distinct_ports,
 )
-from simswarm.analysis.surroundings import dump_explicit_settings, list_default_node_counts
+from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist, read_untrusted_scenario
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
@@ -59,7 +63,6 @@ from simswarm.scenario.loading.load import (
     derive_default_name,
     load_data,
     looks_like_scenario,
-    read_untrusted_scenario,
 )
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.write import format_scenario_data
@@ -67,7 +70,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
 from simswarm.scenario.services import Services
-from simswarm.scenario.text.confinement import Confinement, build_file_allowlist
+from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
 from simswarm.swarm.base.errors import ScenarioError

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.analysis.audit.inputs.override_header import is_override_file
+from simswarm.analysis.audit.inputs.untrusted import SERVICES_WITHOUT_COLON, build_file_allowlist
 from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import protecting_inputs, real_path
-from simswarm.scenario.text.confinement import build_file_allowlist
-from simswarm.scenario.text.files import SERVICES_WITHOUT_COLON, read_text
+from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 
 _SERVICES_KEY = re.compile(r"""(^|[{,]\s*)["']?services["']?\s*:""", re.MULTILINE)

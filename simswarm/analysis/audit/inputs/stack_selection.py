@@ -20,11 +20,11 @@ from simswarm.analysis.audit.inputs.stack_names import (
     read_service_keys,
 )
 from simswarm.analysis.audit.inputs.stray_overrides import reject_stray_overrides
+from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist
 from simswarm.files.userfiles import real_path
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.secrets_configs import Namespace
-from simswarm.scenario.text.confinement import build_file_allowlist
 from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 

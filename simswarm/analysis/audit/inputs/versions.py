@@ -14,6 +14,10 @@ from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.own_names import name_misaddressed_networks
 from simswarm.analysis.audit.inputs.paths import StackPaths, build_search_paths, list_files
 from simswarm.analysis.audit.inputs.reading import read_audit_input
+from simswarm.analysis.audit.inputs.shared_files import (
+    describe_shared_files,
+    locate_referenced_files,
+)
 from simswarm.analysis.audit.inputs.stack_directory import list_yaml_files
 from simswarm.analysis.audit.inputs.stack_names import StackArgument
 from simswarm.analysis.audit.inputs.stack_selection import (
@@ -22,7 +26,6 @@ from simswarm.analysis.audit.inputs.stack_selection import (
     select_old_stacks,
     select_stacks,
 )
-from simswarm.analysis.shared_files import describe_shared_files, locate_referenced_files
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.files.userfiles import real_path
 from simswarm.scenario.text.files import SearchPaths

@@ -3,6 +3,7 @@
 profiles.py       combines the facts about each service
 routes.py         how requests reach it
 storage.py        where it keeps its data
+data_changes.py   whether a new version still finds that data
 quorums.py        which services replicate each other
 lifetime.py       whether it is a server or a one-off command
 memory_usage.py   how much memory it is declared to use

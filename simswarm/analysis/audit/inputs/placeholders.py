@@ -16,10 +16,11 @@ import re
 import zlib
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from typing import Any, NamedTuple
+from typing import Any
 
 from simswarm.docker.compose.variables import list_unset_variables, replace_unset_variables
 from simswarm.docker.compose.yaml import NonStringKeyMapping
+from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
 
 _PREFIX = "unset-"
 _MAX_NAME_LENGTH = 18
@@ -36,35 +37,6 @@ _REGISTRY_VARIABLE = re.compile("REGISTRY|MIRROR|PROXY", re.IGNORECASE)
 _LOCAL_NETWORKS = ("host", "bridge", "none")
 _GAP = "\0"
 """Marks the position of an unset variable in a string."""
-
-Keys = tuple[str, ...]
-
-
-class Effect(Enum):
-    """The information that a stack loses with an unset variable."""
-
-    TEXT = auto()
-    """Only a name, a number or a text, for which a placeholder serves as well."""
-    SETTING = auto()
-    """The value of a setting, which is omitted."""
-    NETWORK = auto()
-    """The name of a network, which decides whether services can reach each other."""
-    IMAGE = auto()
-    """The program that a service runs."""
-    MOUNT = auto()
-    """The place where a service stores its data."""
-    CONSTRAINT = auto()
-    """The nodes on which a service can run."""
-
-
-class UnsetVariable(NamedTuple):
-    """A use of a variable that has neither a value nor a default."""
-
-    name: str
-    effect: Effect
-    service: str | None = None
-    keys: Keys = ()
-    """The path of the use below the service, without list indexes."""
 
 
 class _Omitted(Enum):

@@ -1,0 +1,43 @@
+"""Describes the uses of unset variables that were replaced while a stack was loaded."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from enum import Enum, auto
+from typing import Any, NamedTuple
+
+Keys = tuple[str, ...]
+
+
+class Effect(Enum):
+    """The information that a stack loses with an unset variable."""
+
+    TEXT = auto()
+    """Only a name, a number or a text, for which a placeholder serves as well."""
+    SETTING = auto()
+    """The value of a setting, which is omitted."""
+    NETWORK = auto()
+    """The name of a network, which decides whether services can reach each other."""
+    IMAGE = auto()
+    """The program that a service runs."""
+    MOUNT = auto()
+    """The place where a service stores its data."""
+    CONSTRAINT = auto()
+    """The nodes on which a service can run."""
+
+
+class UnsetVariable(NamedTuple):
+    """A use of a variable that has neither a value nor a default."""
+
+    name: str
+    effect: Effect
+    service: str | None = None
+    keys: Keys = ()
+    """The path of the use below the service, without list indexes."""
+
+
+FillVariables = Callable[
+    [Sequence[Mapping[str, Any]], Mapping[str, str], str | None],
+    tuple[list[Mapping[str, Any]], list[UnsetVariable]],
+]
+"""Takes a stack's files, variables and name; returns the filled files and the replaced uses."""
