@@ -134,10 +134,8 @@ class TLSServerConnection(asyncio.Protocol):
     @property
     def subject(self) -> tuple[str, str]:
         """The node ID and role in the peer's certificate; empty strings if there is none."""
-        get_peer_certificate: Any = self._tls.getpeercert() or {}
-        names = {
-            kind: value for part in get_peer_certificate.get("subject", ()) for kind, value in part
-        }
+        certificate: Any = self._tls.getpeercert() or {}
+        names = {kind: value for part in certificate.get("subject", ()) for kind, value in part}
         return names.get("commonName", ""), names.get("organizationalUnitName", "")
 
     def write(self, data: bytes) -> None:

@@ -249,11 +249,11 @@ class Scheduler(StagedLoop):
         if service is None:
             self._tracker.stop_scheduling_task(task)
             return
-        get_service_version_key, task_version = service.spec_version, task.spec_version
+        service_version, task_version = service.spec_version, task.spec_version
         if (
-            get_service_version_key is not None
+            service_version is not None
             and task_version is not None
-            and get_service_version_key > task_version
+            and service_version > task_version
         ):
             self._tracker.stop_scheduling_task(task)
             if task.status.state == TaskState.PENDING and task.desired_state >= TaskState.SHUTDOWN:
