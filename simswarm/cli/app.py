@@ -21,14 +21,10 @@ from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state, warn
 from simswarm.scenario.shipped import list_shipped_scenarios
 
 GROUPS = {
-    "Your stack": {
-        "audit": "audit:audit",
+    "Replay a failure": {
+        "demo": "demo:demo",
         "init": "init:init",
         "check": "check:check",
-    },
-    "One run": {
-        "demo": "demo:demo",
-        "play": "play:play",
         "run": "run:run",
         "replay": "replay:replay",
         "view": "view:view",
@@ -36,21 +32,29 @@ GROUPS = {
         "trace": "trace:trace",
         "diff": "diff:diff",
     },
-    "Many runs": {
-        "sweep": "sweep:sweep",
-        "plot": "plot:plot",
+    "Property-based testing": {
         "hunt": "hunt:hunt",
         "shrink": "shrink:shrink",
-        "lab": "lab:app",
     },
-    "With Docker": {
-        "validate": "validate:validate",
-        "live": "live:app",
+    "Plot convergence": {
+        "sweep": "sweep:sweep",
+        "plot": "plot:plot",
+    },
+    "Teaching": {
+        "play": "play:play",
         "serve": "serve:serve",
+    },
+    "Live backend": {
+        "live": "live:app",
+        "validate": "validate:validate",
         "doctor": "about:doctor",
     },
+    "Extras": {
+        "audit": "audit:audit",
+        "lab": "lab:app",
+    },
 }
-"""The sections of `--help`."""
+"""The sections of `--help`: the five main uses, and then the extras."""
 COMMANDS = {name: target for group in GROUPS.values() for name, target in group.items()}
 """The module in this package and the function, or group of functions, of each command."""
 _SUGGESTIONS = {
@@ -119,7 +123,7 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
     help="A deterministic simulator of Docker Swarm mode with a working reimplementation of its "
     "control plane.",
-    epilog="\b\nExample:\n  simswarm demo\n  simswarm audit stack.yml\n\n"
+    epilog="\b\nExample:\n  simswarm demo\n  simswarm run leader-crash\n\n"
     "The options above are global, and may appear anywhere on the command line.\n\n"
     "Exit codes: 0 passed, 1 failed, 2 invalid usage or file, 3 undecided, 4 bug in simswarm, "
     "5 not deterministic, 6 live run refused, 130 interrupted.",

@@ -7,17 +7,22 @@ import pytest
 from simswarm.cli.app import run
 
 
-def test_help_lists_the_commands_in_four_groups(capsys):
+def test_help_lists_the_commands_of_the_main_uses_first(capsys):
     assert run(["--help"]) == 0
     sections = re.findall(r"^(\w.*):\n((?:  .*\n)+)", capsys.readouterr().out, re.MULTILINE)
     listed = {title: re.findall(r"^  (\w+)", body, re.MULTILINE) for title, body in sections}
-    assert listed == {
-        "Options": [],
-        "Your stack": ["audit", "init", "check"],
-        "One run": ["demo", "play", "run", "replay", "view", "explain", "trace", "diff"],
-        "Many runs": ["sweep", "plot", "hunt", "shrink", "lab"],
-        "With Docker": ["validate", "live", "serve", "doctor"],
-    }
+    assert list(listed.items()) == [
+        ("Options", []),
+        (
+            "Replay a failure",
+            ["demo", "init", "check", "run", "replay", "view", "explain", "trace", "diff"],
+        ),
+        ("Property-based testing", ["hunt", "shrink"]),
+        ("Plot convergence", ["sweep", "plot"]),
+        ("Teaching", ["play", "serve"]),
+        ("Live backend", ["live", "validate", "doctor"]),
+        ("Extras", ["audit", "lab"]),
+    ]
 
 
 @pytest.mark.parametrize(
