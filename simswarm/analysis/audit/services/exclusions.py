@@ -21,6 +21,8 @@ from simswarm.worlds.sim.machine.health import predict_first_health_result
 MAX_REPLICAS = 100
 MAX_FIRST_PROBE = 10 * MINUTE
 """The longest wait for a first health check that is audited. Every experiment incurs this wait."""
+MIN_LIFETIME = 10 * MINUTE
+"""A command that sleeps for less would exit during an experiment, as if a fault had stopped it."""
 
 
 def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
@@ -34,8 +36,8 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
             reasons[service.name] = "0 replicas"
         elif audit_input.is_declared_one_shot(service.name):
             reasons[service.name] = "audit.one_shot"
-        elif forecast.exit_code == 0 and not forecast.sleep_time:
-            reasons[service.name] = "its image exits"
+        elif forecast.exit_code == 0 and forecast.sleep_time < MIN_LIFETIME:
+            reasons[service.name] = "it exits by itself"
     return reasons
 
 

@@ -166,6 +166,12 @@ def test_nodes_that_are_chosen_in_the_run_are_refused(tmp_path):
         subject_of(tmp_path, {"app": {"image": "app:1"}}, events=[{"at": "0s", "drain": "leader"}])
 
 
+def test_a_command_that_would_exit_during_an_experiment_is_excluded(tmp_path):
+    commands = {"migrate": "sh -c 'sleep 3; echo done'", "idle": "sleep 1d", "app": "./serve"}
+    services = {name: {"image": "app:1", "command": command} for name, command in commands.items()}
+    assert list(find_excluded_services(subject_of(tmp_path, services))) == ["migrate"]
+
+
 def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
     app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
     audit_input = subject_of(tmp_path, {"app": app})
