@@ -23,7 +23,7 @@ from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client import Command, Conversation, Done, FollowableCommand, parse
 from simswarm.docker.client.commands.service import CreateCommand
-from simswarm.docker.client.commands.stack import DeployCommand, find_missing_stack
+from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.retries import has_earlier_attempt_succeeded, is_outcome_unknown
 from simswarm.docker.compose.client import ClientChoice
@@ -212,13 +212,12 @@ class Clients:
             done, message = Done(done.output, ""), ""
         results, error = self._view.action_results, without_secrets(message)
         if request.on_attempt is not None:
-            # A listing may be empty, and an attempt without a response may have removed the stack.
-            is_checked = "stack services" not in request.method and not request.undecided
-            missing = find_missing_stack(done.output) if is_checked else ""
+            # An earlier attempt without a response may have left nothing to do.
+            no_effect = "" if request.undecided else done.no_effect
             was_refused = bool(error) and not done.output and not request.undecided
             node, had_host_fault = attempt.target, bool(self._view.host_fault)
             request.on_attempt(
-                Attempt(node, self._world.t, error or missing, was_refused, had_host_fault)
+                Attempt(node, self._world.t, error or no_effect, was_refused, had_host_fault)
             )
         if request.occurrence and results.response_times.get(request.occurrence) is None:
             results.response_times[request.occurrence] = self._world.t

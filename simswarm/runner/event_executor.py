@@ -20,7 +20,6 @@ from typing import Any, NamedTuple, assert_never
 from simswarm.docker.client import Done, operations
 from simswarm.docker.client.commands import is_read_only
 from simswarm.docker.client.commands.service import UpdateCommand
-from simswarm.docker.client.pinning import find_unpinned_images
 from simswarm.runner.boots import BootTracker
 from simswarm.runner.bootstrap import build_joining_config
 from simswarm.runner.client import ClientRequest, Clients, build_docker_request, get_join_token
@@ -370,7 +369,7 @@ class EventExecutor:
     def _on_command_done(self, firing: Firing, command: Command, done: Done) -> None:
         command.state = "finished"
         self._log.forget_if_successful(firing)
-        for image in find_unpinned_images(done.warnings):
+        for image in done.unpinned_images:
             message = f"image {image} could not be accessed on a registry to record its digest"
             self._add_warning(firing.event, message)
         self._notify_listener(firing.number, done)

@@ -189,9 +189,7 @@ def _create_networks(
     ]
     missing = {spec.name: spec for spec in specs if spec.name not in existing}
     scripts = (
-        _run_deploy_step(
-            f"Creating network {name}", "network", name, _create_network(spec, known, local)
-        )
+        _run_deploy_step("network", name, _create_network(spec, known, local))
         for name, spec in sorted(missing.items())
     )
     return (yield from run_all(*scripts))
@@ -208,17 +206,19 @@ def _create_network(
 
 
 def _run_deploy_step(
-    progress_message: str, kind: str, name: str, script: Script[object]
+    kind: str, name: str, script: Script[object], existing: Service | None = None
 ) -> Script[str]:
-    """Run one create or update step of a stack deployment, and return `progress_message`.
+    """Run a step that creates an object or updates `existing`, and return its progress message.
 
     If the step fails, its error is prefixed with "failed to create" or "failed to update" and the
     object's kind and name.
     """
+    verb, progress_message = "create", f"Creating {kind} {name}"
+    if existing is not None:
+        verb, progress_message = "update", f"Updating {kind} {name} (id: {existing.id})"
     try:
         yield from script
     except Refusal as refusal:
-        verb = "update" if progress_message.startswith("Updating") else "create"
         raise Refusal(
             f"failed to {verb} {kind} {name}: {refusal.error}", progress_message
         ) from None
@@ -250,9 +250,7 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
         if error.ambiguous:
             raise
         create = send_request(CreateSecretOrConfig(kind, spec), SecretOrConfigResult)
-        return (
-            yield from _run_deploy_step(f"Creating {kind} {spec.name}", kind, spec.name, create)
-        )
+        return (yield from _run_deploy_step(kind, spec.name, create))
     request = UpdateSecretOrConfig(kind, existing.id, existing.meta.version, spec)
     yield from run_with_error_prefix(
         f"failed to update {kind} {spec.name}: ", send_request(request, SecretOrConfigResult)
@@ -318,11 +316,8 @@ def _deploy_service(
         ),
         None,
     )
-    announcement = f"Creating service {name}"
-    if existing is not None:
-        announcement = f"Updating service {name} (id: {existing.id})"
     send = _create_or_update_service(spec, existing, resolve, known, local)
-    return (yield from _run_deploy_step(announcement, "service", name, send))
+    return (yield from _run_deploy_step("service", name, send, existing))
 
 
 def _create_or_update_service(

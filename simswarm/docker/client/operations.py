@@ -18,7 +18,6 @@ from typing import Any, TypeAlias, TypeVar
 from simswarm.docker.client.pinning import DigestLookup, pin_image
 from simswarm.docker.client.script import (
     Script,
-    StderrWarning,
     conversation,
     expect_result,
     run_all,
@@ -249,7 +248,7 @@ def update_spec(
     request = UpdateService(service.id, service.meta.version, spec, rollback, check_networks=True)
     yield from send_request(request, ServiceResult)
     if warning:
-        yield StderrWarning(warning)
+        yield warning
 
 
 @conversation
@@ -261,7 +260,7 @@ def create_service(
     spec, warning = pin_image((yield from _with_secret_or_config_ids(spec)), registry)
     created = yield from send_request(CreateService(spec, generate_name=True), ServiceResult)
     if warning:
-        yield StderrWarning(warning)
+        yield warning
     return created.service.id
 
 
@@ -435,24 +434,23 @@ def leave_swarm(*, force: bool) -> Script[str]:
         return "Node left the swarm."
     managers = yield ListNodes()
     # if the nodes can't be listed, the number of managers is unknown
-    warning = (
-        ""
+    advice = (
+        _ADVICE
         if isinstance(managers, CallFailed)
-        else _format_quorum_warning(expect_result(managers, NodeList))
+        else _advise_on_leaving(expect_result(managers, NodeList))
     )
-    advice = "" if warning == _LAST_MANAGER_WARNING else _ADVICE
-    raise Refusal(f"{FROM_DAEMON}{result.message}{warning}{advice}")
+    raise Refusal(f"{FROM_DAEMON}{result.message}{advice}")
 
 
-def _format_quorum_warning(nodes: NodeList) -> str:
-    """Return Docker's warning about losing a manager, or "" if the quorum is not at risk."""
+def _advise_on_leaving(nodes: NodeList) -> str:
+    """Return Docker's advice to a leaving manager, with a warning if the quorum is at risk."""
     reachable = sum(manager.reachable for manager in nodes.managers)
     unreachable = len(nodes.managers) - reachable
     if reachable - 2 > unreachable:
-        return ""
+        return _ADVICE
     if (reachable, unreachable) == (1, 0):
         return _LAST_MANAGER_WARNING
     return (
         f"Removing this node leaves {reachable - 1} managers out of {reachable + unreachable}. "
-        "Without a Raft quorum your swarm will be inaccessible. "
+        f"Without a Raft quorum your swarm will be inaccessible. {_ADVICE}"
     )

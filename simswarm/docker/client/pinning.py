@@ -9,10 +9,10 @@ update.go.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import TypeAlias
 
+from simswarm.docker.client.script import StderrWarning
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.image_names import is_image_name, normalize_image_reference
 from simswarm.swarm.model.specs import ServiceSpec
@@ -27,23 +27,19 @@ NOT_PINNED = (
 )
 
 
-def pin_image(spec: ServiceSpec, registry: DigestLookup | None) -> tuple[ServiceSpec, str]:
+def pin_image(
+    spec: ServiceSpec, registry: DigestLookup | None
+) -> tuple[ServiceSpec, StderrWarning | None]:
     """Return the spec with its image as the Docker CLI sends it, and a warning if pinning failed.
 
-    `nginx` becomes `nginx:latest`, or `nginx:latest@sha256:…` if the registry responds. The warning
-    is empty unless the lookup failed.
+    `nginx` becomes `nginx:latest`, or `nginx:latest@sha256:…` if the registry responds.
     """
-    image, warning = normalize_image_reference(spec.task.container.image), ""
+    image, warning = normalize_image_reference(spec.task.container.image), None
     if registry is not None and is_image_name(image):
         digest = registry(image)
         if digest is None:
-            warning = NOT_PINNED.format(image)
+            warning = StderrWarning(NOT_PINNED.format(image), unpinned_image=image)
         elif "@" not in image:
             image = f"{image}@{digest}"
     container = replace(spec.task.container, image=image)
     return replace(spec, task=replace(spec.task, container=container)), warning
-
-
-def find_unpinned_images(warnings: str) -> list[str]:
-    """Return the images that could not be pinned, according to a command's warnings."""
-    return list(dict.fromkeys(re.findall(r"^image (\S+) could not be accessed", warnings, re.M)))

@@ -35,9 +35,17 @@ class StderrWarning(Value, frozen=True):
     """A warning that a running docker command yields, to be printed on stderr."""
 
     text: str
+    unpinned_image: str = ""
+    """The image whose digest couldn't be looked up, if the warning is about that."""
 
 
-Script: TypeAlias = Generator[Request | LocalRequest | StderrWarning | None, Result, T]
+class NoEffect(Value, frozen=True):
+    """A notice that a command yields if it has found nothing to act on, but doesn't fail."""
+
+    reason: str
+
+
+Script: TypeAlias = Generator[Request | LocalRequest | StderrWarning | NoEffect | None, Result, T]
 """A generator that yields requests, receives their results, and returns a `T`.
 
 A command's script returns its output. Logs and events are streamed as several results: `yield None`
@@ -52,6 +60,9 @@ class Done(Value, frozen=True):
     error: str
     warnings: str = ""
     """The warnings that the command printed on stderr while it ran."""
+    unpinned_images: tuple[str, ...] = ()
+    no_effect: str = ""
+    """The reason of the first `NoEffect` that the command yielded."""
 
 
 Step: TypeAlias = Request | LocalRequest | Done | None
@@ -63,11 +74,12 @@ class Conversation:
     The command yields API requests. The caller sends each request and passes the result back.
     """
 
-    __slots__ = ("_script", "_warnings")
+    __slots__ = ("_no_effect", "_script", "_warnings")
 
     def __init__(self, script: Script[str]) -> None:
         self._script = script
-        self._warnings: list[str] = []
+        self._warnings: list[StderrWarning] = []
+        self._no_effect = ""
 
     def start(self) -> Step:
         """Run the command up to its first API request, and return that request.
@@ -90,8 +102,11 @@ class Conversation:
     def _resume_script(self, result: Result | None) -> Step:
         try:
             step = self._script.send(result)  # type: ignore[arg-type]  # None starts it
-            while isinstance(step, StderrWarning):
-                self._warnings.append(step.text)
+            while isinstance(step, StderrWarning | NoEffect):
+                if isinstance(step, StderrWarning):
+                    self._warnings.append(step)
+                else:
+                    self._no_effect = self._no_effect or step.reason
                 step = next(self._script)
             return step
         except StopIteration as end:
@@ -100,7 +115,9 @@ class Conversation:
             output, error = refusal.output, refusal.error
         except BadTemplate as wrong:
             output, error = "", format_template_error(wrong)
-        return Done(output, error, "\n".join(self._warnings))
+        printed = "\n".join(warning.text for warning in self._warnings)
+        images = dict.fromkeys(warning.unpinned_image for warning in self._warnings)
+        return Done(output, error, printed, tuple(filter(None, images)), self._no_effect)
 
 
 def conversation(script: Callable[P, Script[str]]) -> Callable[P, Conversation]:

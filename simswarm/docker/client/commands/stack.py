@@ -30,6 +30,7 @@ from simswarm.docker.client.formatters.services import format_service_list, form
 from simswarm.docker.client.formatters.stack_config import format_stack_config
 from simswarm.docker.client.objects import build_list_syntax
 from simswarm.docker.client.script import (
+    NoEffect,
     Script,
     StderrWarning,
     conversation,
@@ -144,16 +145,6 @@ def _list_stack_tasks(parsed: ParsedArguments, context: CommandContext) -> Scrip
 _NOTHING_FOUND = "Nothing found in stack: {}"
 
 
-def find_missing_stack(output: str) -> str:
-    """Return the "Nothing found in stack" line of a command's output, or "" if there is none.
-
-    Docker exits with status 0 in that case, so the output is the only sign of an unknown stack.
-    """
-    return next(
-        (line for line in output.splitlines() if line.startswith(_NOTHING_FOUND.format(""))), ""
-    )
-
-
 def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
     """Remove the services of a stack, then the secrets, configs and networks that they used."""
     removals: list[tuple[str, str, Request]] = []
@@ -166,6 +157,7 @@ def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
             for item in items
         ]
     if not removals:
+        yield NoEffect(_NOTHING_FOUND.format(stack))  # Docker exits with status 0.
         return _NOTHING_FOUND.format(stack)
     errors = []
     for _, description, removal in removals:
