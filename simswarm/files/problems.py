@@ -36,6 +36,10 @@ class Place(NamedTuple):
     length: int = 1
 
 
+class ScenarioHint(str):
+    """A hint that applies only if there is a scenario file, so not in the playground."""
+
+
 class Problem(NamedTuple):
     """An error or a warning about a scenario or stack file."""
 

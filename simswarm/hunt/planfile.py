@@ -345,10 +345,8 @@ class _FindingReader:
         try:
             plan.validate()
         except InvalidSpec as error:
-            message = error.message.removeprefix("hunt: ")
-            field = message.split(" ")[0]
-            path: Path = (HUNT, field) if field in self._hunt else (HUNT,)
-            self._report_error("E105", message, path)
+            path: Path = (HUNT, error.field) if error.field in self._hunt else (HUNT,)
+            self._report_error("E105", error.message, path)
             return None
         return plan
 
@@ -427,7 +425,7 @@ class _FindingReader:
         try:
             replace(plan, faults=(fault,)).validate()
         except InvalidSpec as error:
-            self._report_error("E105", error.message.removeprefix("hunt: "), path)
+            self._report_error("E105", error.message, path)
             return False
         return True
 

@@ -33,7 +33,7 @@ from simswarm.docker.compose.ports import find_ports_with_host_address
 from simswarm.docker.compose.schema import validate
 from simswarm.docker.compose.variables import interpolate
 from simswarm.docker.compose.yaml import StackDocument, format_go_value
-from simswarm.docker.flags import BadValue, go_quote
+from simswarm.docker.flags import BadValue
 from simswarm.docker.values import parse_env_file
 from simswarm.files.problems import InvalidYaml
 from simswarm.swarm.base.values import replace
@@ -57,6 +57,7 @@ _UNSUPPORTED = (
     *("links", "mac_address", "network_mode", "pid", "privileged", "restart", "security_opt"),
     *("shm_size", "userns_mode"),
 )
+_RESTART_HINT = "docker does use 'restart' where there is no deploy.restart_policy"
 _DEPRECATED = {
     "container_name": "Setting the container name is not supported.",
     "expose": "Exposing ports is unnecessary - services on the same network can access each "
@@ -200,7 +201,8 @@ def _warn_about_ignored_keys(contents: Sequence[Mapping[str, Any]]) -> Iterator[
                 if reasons is None
                 else f"Ignoring deprecated options:\n\n{_format_key_explanations(names, reasons)}\n"
             )
-            yield StackWarning(text, *used[names[0]])
+            hint = _RESTART_HINT if "restart" in used else ""
+            yield StackWarning(text, *used[names[0]], hint)
 
 
 def _check_port_count(content: Mapping[str, Any]) -> None:
@@ -271,8 +273,7 @@ class _Loader(NamedTuple):
             raise StackRefusal(message, next(iter(used.values())), key=True)
 
     def _warn(self, message: str, path: Path) -> None:
-        text = f'time="<time>" level=warning msg={go_quote(message)}'
-        self.remarks.append(StackWarning(text, path, self.file))
+        self.remarks.append(StackWarning(message, path, self.file, is_logged=True))
 
     def _make_absolute_path(self, path: str) -> str:
         if path.startswith("/"):

@@ -11,8 +11,11 @@ Source: docker/cli cli/compose/types.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, Literal
 
+from simswarm.docker.flags import go_quote
+from simswarm.files.problems import did_you_mean
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import Labels, Value
 
@@ -31,10 +34,19 @@ Environment = tuple[tuple[str, str | None], ...]
 class StackWarning(Value, frozen=True):
     """A warning that the Docker CLI prints on stderr about a stack file that it accepts."""
 
-    text: str
-    """The printed text, with `<time>` as a placeholder for the timestamp."""
+    message: str
     path: Path = ()
     file: int = 0
+    hint: str = ""
+    is_logged: bool = False
+    """True if the CLI prints the message through its logger."""
+
+    @property
+    def text(self) -> str:
+        """The printed text, with `<time>` as a placeholder for the timestamp."""
+        if self.is_logged:
+            return f'time="<time>" level=warning msg={go_quote(self.message)}'
+        return self.message
 
 
 class StackRefusal(SimswarmError):
@@ -57,6 +69,14 @@ class StackRefusal(SimswarmError):
         """The warnings that the client printed before this error."""
         self.others: tuple[StackRefusal, ...] = ()
         """Further errors in the file, which docker's client doesn't mention."""
+
+
+def refuse_undefined_name(
+    kind: str, name: str, declared: Iterable[str], path: Path
+) -> StackRefusal:
+    """Return the error for a network, volume, secret or config that the stack doesn't declare."""
+    hint = did_you_mean(name, declared) or f"declare the name under the stack's '{kind}s' key"
+    return StackRefusal(f"undefined {kind} {go_quote(name)}", path, hint)
 
 
 class Logging(Value, frozen=True):

@@ -265,7 +265,8 @@ class _ServiceConverter:
         declared, settings = dict(self._config.networks), dict(self._service.networks)
         for key in get_network_keys(self._service, self._config, self._stack):
             if key not in declared and key != DEFAULT_NETWORK:
-                raise self._build_refusal(f"undefined network {go_quote(key)}", "networks")
+                path = ("services", self._service.name, "networks")
+                raise compose.refuse_undefined_name("network", key, declared, path)
             target = declared.get(key, NetworkConfig()).name or add_stack_prefix(self._stack, key)
             attachment = settings.get(key) or compose.ServiceNetworkConfig()
             aliases = attachment.aliases
@@ -347,10 +348,10 @@ class _ServiceConverter:
         if mount.tmpfs is not None and mount.tmpfs.size:
             options["tmpfs.size"] = str(mount.tmpfs.size)
         if kind in ("volume", CLUSTER) and source and not source.startswith(GROUP):
-            volume = dict(self._config.volumes).get(source)
-            if volume is None:
-                message = f"undefined volume {go_quote(source)}"
-                raise self._build_refusal(message, "volumes", number)
+            declared = dict(self._config.volumes)
+            if (volume := declared.get(source)) is None:
+                path = ("services", self._service.name, "volumes", number)
+                raise compose.refuse_undefined_name("volume", source, declared, path)
             source = volume.name or add_stack_prefix(self._stack, source)
             if mount.volume is not None and mount.volume.nocopy:
                 options["volume.nocopy"] = "true"

@@ -21,7 +21,6 @@ from simswarm.docker.compose.model import (
     Path,
     ServiceConfig,
 )
-from simswarm.docker.flags import go_quote
 from simswarm.swarm.base.values import Labels, labels
 from simswarm.swarm.model.networks import (
     OVERLAY,
@@ -136,7 +135,7 @@ def build_secret_or_config_references(
 
     def name_of(key: str, at: Path) -> str:
         if key not in declared:
-            raise compose.StackRefusal(f"undefined {kind} {go_quote(key)}", at)
+            raise compose.refuse_undefined_name(kind, key, declared, at)
         return declared[key].name or add_stack_prefix(stack, key)
 
     references = [

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from simswarm.docker.compose.model import Path, StackRefusal
 from simswarm.docker.compose.yaml import NonStringKeyMapping
 from simswarm.docker.flags import go_quote
+from simswarm.files.problems import ScenarioHint
 
 _NAME = r"[_a-z][_a-z0-9]*(?::?[-?][^}]*)?"
 _VARIABLE = re.compile(
@@ -107,13 +108,23 @@ class TrackedVariables(Mapping[str, str]):
         return len(self._values)
 
 
+class MissingVariable(StackRefusal):
+    """The error for a required variable (`${NAME:?}`) that has no value."""
+
+    def __init__(self, message: str, path: Path, variable: str) -> None:
+        super().__init__(
+            message, path, ScenarioHint(f"--env {variable}=…, or 'env' in the scenario")
+        )
+        self.variable = variable
+
+
 class _Interpolation(NamedTuple):
     """The result of interpolation: the new content, the unset variables, and the errors."""
 
     content: Any
     missing: Mapping[str, Path]
     refusals: Mapping[str, StackRefusal]
-    """The errors, deduplicated by hint, or by message if they have no hint."""
+    """The errors, by the name of the missing variable if there is one, and else by message."""
 
 
 def interpolate(content: Any, environment: Mapping[str, str]) -> Any:
@@ -133,11 +144,7 @@ def interpolate(content: Any, environment: Mapping[str, str]) -> Any:
 def find_empty_variables(content: Any, environment: Mapping[str, str]) -> dict[str, Path]:
     """Return the variables that silently expand to nothing, with the path of their first use."""
     result = _interpolate_document(content, environment)
-    return {
-        name: path
-        for name, path in result.missing.items()
-        if _format_missing_variable_hint(name) not in result.refusals
-    }
+    return {name: path for name, path in result.missing.items() if name not in result.refusals}
 
 
 def list_unset_variables(text: str, environment: Mapping[str, str]) -> list[str]:
@@ -228,10 +235,6 @@ def _split_variable_reference(match: re.Match[str]) -> tuple[str, str, str]:
     return variable.partition(operator) if operator else (variable, "", "")
 
 
-def _format_missing_variable_hint(name: str) -> str:
-    return f"--env {name}=…, or 'env' in the scenario"
-
-
 def _interpolate_document(content: Any, environment: Mapping[str, str]) -> _Interpolation:
     missing: dict[str, Path] = {}
     refusals: dict[str, StackRefusal] = {}
@@ -241,8 +244,9 @@ def _interpolate_document(content: Any, environment: Mapping[str, str]) -> _Inte
             try:
                 return _interpolate_string(value, path, environment, missing)
             except StackRefusal as refusal:
-                # the hint names the variable, which may be missing in many places
-                refusals.setdefault(refusal.hint or refusal.message, refusal)
+                # A required variable may be missing in many places.
+                name = refusal.variable if isinstance(refusal, MissingVariable) else ""
+                refusals.setdefault(name or refusal.message, refusal)
         if isinstance(value, dict) and not isinstance(value, NonStringKeyMapping):
             return {key: interpolate_value(item, (*path, key)) for key, item in value.items()}
         if isinstance(value, list):
@@ -255,10 +259,10 @@ def _interpolate_document(content: Any, environment: Mapping[str, str]) -> _Inte
 def _interpolate_string(
     text: str, path: Path, environment: Mapping[str, str], missing: dict[str, Path]
 ) -> Any:
-    problem = hint = ""
+    problem = required = ""
 
     def value(match: re.Match[str]) -> str:
-        nonlocal problem, hint
+        nonlocal problem, required
         if match["escaped"]:
             return "$"
         name, operator, rest = _split_variable_reference(match)
@@ -269,7 +273,7 @@ def _interpolate_string(
             return known
         if "?" in operator:
             problem = f"required variable {name} is missing a value: {rest}"
-            hint = _format_missing_variable_hint(name)
+            required = name
         if name and "-" not in operator:
             missing.setdefault(name, path)
         return rest if "-" in operator else ""
@@ -277,12 +281,11 @@ def _interpolate_string(
     result = _VARIABLE.sub(value, text)
     place = ".".join("[]" if isinstance(part, int) else part for part in path)
     if problem:
-        raise StackRefusal(
+        message = (
             f"invalid interpolation format for {place}: {go_quote(problem)}; "
-            "you may need to escape any $ with another $",
-            path,
-            hint,
+            "you may need to escape any $ with another $"
         )
+        raise MissingVariable(message, path, required) if required else StackRefusal(message, path)
     cast = None if result == text else _find_cast_for_path(tuple(place.split(".")))
     if cast is None:
         return result

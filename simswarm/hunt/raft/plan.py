@@ -469,10 +469,10 @@ class Plan(Value, frozen=True):
         for op in self.ops:
             _check_choice("ops", op, OPS)
         if self.reads == "lease" and not self.check_quorum:
-            raise InvalidSpec("hunt: lease reads require check_quorum to be enabled")
+            raise InvalidSpec("lease reads require check_quorum to be enabled")
         if self.outside == "deaf" and not self.check_quorum:
             raise InvalidSpec(
-                "hunt: 'outside: deaf' requires check_quorum; otherwise a member that can send"
+                "'outside: deaf' requires check_quorum; otherwise a member that can send"
                 " but not receive can prevent the others from committing"
             )
         for fault in self.faults:
@@ -506,7 +506,7 @@ class Plan(Value, frozen=True):
             case Partition(groups=groups):
                 placed = [name for group in groups for name in group]
                 if len(placed) != len(dict.fromkeys(placed)):
-                    raise InvalidSpec("hunt: a member can't be in two groups of a partition")
+                    raise InvalidSpec("a member can't be in two groups of a partition")
 
 
 def targets(fault: Fault) -> tuple[str, ...]:
@@ -528,9 +528,9 @@ def targets(fault: Fault) -> tuple[str, ...]:
 
 def _check_range(name: str, value: int, low: int, high: int) -> None:
     if not low <= value <= high:
-        raise InvalidSpec(f"hunt: {name} is {value}; expected a value between {low} and {high}")
+        raise InvalidSpec(f"{name} is {value}; expected a value between {low} and {high}", name)
 
 
 def _check_choice(name: str, value: str, choices: tuple[str, ...]) -> None:
     if value not in choices:
-        raise InvalidSpec(f"hunt: {name} is {value!r}; expected one of {', '.join(choices)}")
+        raise InvalidSpec(f"{name} is {value!r}; expected one of {', '.join(choices)}", name)

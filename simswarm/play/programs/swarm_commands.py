@@ -21,7 +21,7 @@ from simswarm.docker.client.commands.service_logs import LogsCommand
 from simswarm.docker.client.commands.stack import ConfigCommand, DeployCommand
 from simswarm.docker.client.commands.swarm import JoinCommand, UnlockCommand
 from simswarm.docker.wording import reword_for_versions
-from simswarm.files.problems import Problem, ScenarioErrors
+from simswarm.files.problems import Problem, ScenarioErrors, ScenarioHint
 from simswarm.play.limits import check_limits, check_replica_refusal
 from simswarm.play.program import FAILURE, CommandError, Invocation, Question
 from simswarm.play.programs.convergence import list_awaited_services, wait_for_services
@@ -194,8 +194,8 @@ def _describe_problem(problem: Problem) -> str:
     """Return Docker's message for an invalid stack file, followed by the location and a hint."""
     name = "standard input" if basename(problem.file) == STDIN else problem.file
     location = f"\n  at {name}, line {problem.line}" if problem.excerpt else ""
-    # Some hints recommend a setting in the scenario file, which a playground doesn't have.
-    hint = f"\n  hint: {problem.hint}" if problem.hint and "scenario" not in problem.hint else ""
+    has_hint = problem.hint and not isinstance(problem.hint, ScenarioHint)
+    hint = f"\n  hint: {problem.hint}" if has_hint else ""
     return f"{problem.message}{location}{hint}"
 
 

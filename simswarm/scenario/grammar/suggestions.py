@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Collection, Iterable
 
-from simswarm.files.problems import did_you_mean
 from simswarm.scenario.grammar.forms import invalid
 
 SYNONYMS = {
@@ -42,10 +42,15 @@ Matching by spelling alone would suggest an unrelated key: the closest match for
 
 def suggest_key(unknown: str, valid: Collection[str]) -> str:
     """Return a hint naming a valid synonym or similarly spelled key, or "" if there is none."""
+    key = _find_intended_key(unknown, valid)
+    return f"did you mean '{key}'?" if key else ""
+
+
+def _find_intended_key(unknown: str, valid: Collection[str]) -> str:
     for key, synonyms in SYNONYMS.items():
         if key in valid and unknown.lower() in synonyms:
-            return f"did you mean '{key}'?"
-    return did_you_mean(unknown, valid)
+            return key
+    return next(iter(difflib.get_close_matches(unknown, list(valid), n=1)), "")
 
 
 def explain_missing_choice(
@@ -65,8 +70,7 @@ def explain_missing_choice(
         return invalid("E110", message, listed)
 
     def resembles_a_choice(key: str) -> bool:
-        hint = suggest_key(key, choices)
-        return bool(hint) and hint == suggest_key(key, valid)
+        return _find_intended_key(key, valid) in choices
 
     # Of `duration` and `kill`, blame `kill`, although `duration` is spelt like `drain`.
     blamed = next(filter(resembles_a_choice, unknown), unknown[-1])

@@ -258,14 +258,23 @@ def _lint_endless_jobs(reading: Reading) -> Iterator[Problem]:
 # ── events that affect services ──────────────────────────────────────────────────────────────
 
 
+def _reads_standard_input(action: actions.Docker) -> bool:
+    match action.parsed:
+        case (_, CreateSecretOrConfigCommand(file=file)):
+            return file == STDIN
+        case (_, CreateCommand(env_files=files)):
+            return STDIN in files
+    return False
+
+
 def _lint_event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Iterator[Problem]:
     updated, drained = "", list[Node]()
     match event.action:
         case actions.Update(service=name) as update if update.image is not None or update.force:
             updated = name
-        case actions.Docker(unreadable=str(reason)):
+        case actions.Docker(unreadable=str(reason)) as docker:
             hint = "paths are relative to the scenario file"
-            if reason.startswith(f"open {STDIN}:"):
+            if _reads_standard_input(docker):
                 hint = "scenarios can't read standard input; pass a file path instead of '-'"
             yield reading.document.problem("W215", reason, path, hint)
         case actions.Docker(parsed=(_, CreateCommand(spec=spec))):

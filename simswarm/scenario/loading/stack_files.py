@@ -32,7 +32,7 @@ from simswarm.docker.compose.variables import VariableUse, find_empty_variables,
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS, TOO_MANY_REPLICAS
-from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, ScenarioHint
 from simswarm.files.yamltext import Document, Path, ZeroPaddedInt
 from simswarm.scenario.model.stack_settings import StackSettings
 from simswarm.scenario.secrets_configs import Files, LockedFiles, MissingFile, Namespace, StackFiles
@@ -43,8 +43,7 @@ from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.manager.controlapi.networks import validate_network
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.manager.controlapi.validation import (
-    MEMORY_BYTES_MIN,
-    NANO_CPUS_MIN,
+    InvalidConstraint,
     validate_service_spec,
 )
 from simswarm.swarm.model.constraints import parse
@@ -66,9 +65,19 @@ _SILENTLY_IGNORED = {
 """Keys that docker silently ignores, each with a hint."""
 _REFUSALS = ("E160", "E161", "E164")
 _NEWER_CLIENT_HINT = "set cluster.client: 28 in the scenario, or --client 28 for check and plan"
-_RESTART_HINT = "docker does use 'restart' where there is no deploy.restart_policy"
-_LOGGED = re.compile(r'time="<time>" level=warning msg="(.*)"', re.DOTALL)
-_UNDEFINED = re.compile(r'undefined (network|volume|secret|config) "(.*)"', re.DOTALL)
+_KEYS_BY_FIELD: Mapping[str, Path] = {
+    "image": ("image",),
+    "mounts": ("volumes",),
+    "ports": ("ports",),
+    "health": ("healthcheck",),
+    "secrets": ("secrets",),
+    "configs": ("configs",),
+    "limits.nano_cpus": ("deploy", "resources", "limits", "cpus"),
+    "limits.memory_bytes": ("deploy", "resources", "limits", "memory"),
+    "reservations.nano_cpus": ("deploy", "resources", "reservations", "cpus"),
+    "reservations.memory_bytes": ("deploy", "resources", "reservations", "memory"),
+}
+"""The place in a stack file's service of each field that the control API may refuse."""
 
 
 class Source(NamedTuple):
@@ -140,7 +149,7 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
         and stack.has_errors
         and not _read_with_client_version(NEWEST_CLIENT, sources, files, purpose).has_errors
     ):
-        hint = (
+        hint = ScenarioHint(
             f"client {version} refuses this stack, but client 28 accepts it; {_NEWER_CLIENT_HINT}"
         )
         problems = [
@@ -189,7 +198,7 @@ def _read_with_client_version(
         report.warn_about_ignored_keys(config, contents)
         services = build_service_specs(config)
     except StackRefusal as refusal:
-        report.report_refusal(refusal, config)
+        report.report_refusal(refusal)
     report.check_files(config)
     report.check_networks(config, files.client.engine_name)
     keys = [spec.name for spec in services]
@@ -309,21 +318,16 @@ class _StackProblemCollector:
             hint = find_error_hint(words, path)
         self.problems.append(source.document.problem(code, words, where, hint, key=key))
 
-    def report_refusal(self, refusal: StackRefusal, config: Config) -> None:
+    def report_refusal(self, refusal: StackRefusal) -> None:
         """Report docker's refusal of the stack, and any further errors in the file."""
         self.has_refusal = True
         code = "E161" if isinstance(refusal, InvalidEnumValue) else "E160"
         for stack_refusal in (refusal, *refusal.others):
-            hint = stack_refusal.hint
-            if (undefined := _UNDEFINED.search(stack_refusal.message)) is not None:
-                section = f"{undefined[1]}s"
-                suggestion = did_you_mean(undefined[2], dict(getattr(config, section)))
-                hint = suggestion or f"declare the name under the stack's '{section}' key"
             self._add_problem(
                 code,
                 stack_refusal.message,
                 stack_refusal.path,
-                hint,
+                stack_refusal.hint,
                 file=refusal.file,
                 key=stack_refusal.is_key,
             )
@@ -333,10 +337,9 @@ class _StackProblemCollector:
     ) -> None:
         """Warn once about each stack file key that docker or Swarm ignores."""
         for remark in config.remarks:
-            logged = _LOGGED.fullmatch(remark.text)
-            hint = _RESTART_HINT if "restart" in remark.text else ""
-            text = remark.text if logged is None else logged[1]
-            self._add_problem("W209", text, remark.path, hint, file=remark.file, key=True)
+            self._add_problem(
+                "W209", remark.message, remark.path, remark.hint, file=remark.file, key=True
+            )
         for index, content in enumerate(contents):
             for key, path in find_first_key_uses(content, _SILENTLY_IGNORED).items():
                 self._add_problem(
@@ -408,7 +411,7 @@ class _StackProblemCollector:
         try:
             validate_service_spec(spec)
         except InvalidSpec as error:
-            below = _locate_error(spec, error.message)
+            below = _locate_error(spec, error)
             text = f"the swarm refuses service '{spec.name}': {error.message}"
             self._add_problem("E161", text, ("services", key, *below), key=not below)
 
@@ -433,35 +436,13 @@ def count_existing_path_keys(data: Any, path: Sequence[str | int]) -> int:
     return len(path)
 
 
-def _locate_error(spec: ServiceSpec, message: str) -> Path:
+def _locate_error(spec: ServiceSpec, error: InvalidSpec) -> Path:
     """Return the path of the service setting that caused an error, or () for the service's name."""
-    if "constraint expected" in message or message.startswith(("key '", "value '")):
+    if isinstance(error, InvalidConstraint):
         constraints = spec.task.placement.constraints
         bad = next(number for number, text in enumerate(constraints) if not _is_constraint(text))
         return ("deploy", "placement", "constraints", bad)
-    if message.startswith(("invalid memory", "invalid cpu")):
-        what = "memory" if "memory" in message else "cpus"
-        return ("deploy", "resources", _find_section_below_minimum(spec, what), what)
-    for word, path in (
-        ("ContainerSpec: image", ("image",)),
-        ("valid repository/tag", ("image",)),
-        ("duplicate mount", ("volumes",)),
-        ("EndpointSpec", ("ports",)),
-        ("HealthConfig", ("healthcheck",)),
-        ("secret references", ("secrets",)),
-        ("config references", ("configs",)),
-    ):
-        if word in message:
-            return path
-    return ()
-
-
-def _find_section_below_minimum(spec: ServiceSpec, resource: str) -> str:
-    """Return `reservations` or `limits`, whichever contains the amount that is too small."""
-    reserved = spec.task.reservations
-    amount = reserved.memory_bytes if resource == "memory" else reserved.nano_cpus
-    least = MEMORY_BYTES_MIN if resource == "memory" else NANO_CPUS_MIN
-    return "reservations" if 0 < amount < least else "limits"
+    return _KEYS_BY_FIELD.get(error.field, ())
 
 
 def _is_constraint(text: str) -> bool:

@@ -28,7 +28,7 @@ from simswarm.docker.compose.model import Config, Purpose
 from simswarm.docker.compose.variables import TrackedVariables, VariableUse
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.wording import reword_for_versions
-from simswarm.files.problems import Problem, ScenarioErrors
+from simswarm.files.problems import Problem, ScenarioErrors, ScenarioHint
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.forms import describe_value
 from simswarm.scenario.loading.stack_files import (
@@ -296,7 +296,7 @@ class StackReader:
             self._files[name] = StackDocument(text, str(file), client_of(self._client.name))
         except UnreadableFileError as error:
             is_relative = named.folder is not None and not FilePath(name).is_absolute()
-            hint = "paths are relative to the scenario file" if is_relative else ""
+            hint = ScenarioHint("paths are relative to the scenario file") if is_relative else ""
             self._report_problem("E002", error.reason, path, hint)
             return None
         except ScenarioErrors as errors:

@@ -45,6 +45,16 @@ class InvalidSpec(SimswarmError):
 
     code = "invalid argument"
 
+    def __init__(self, message: str, field: str = "") -> None:
+        """Create the error.
+
+        Args:
+            message: The description of the error.
+            field: The name of the invalid field, for callers that locate it in a file.
+        """
+        super().__init__(message)
+        self.field = field
+
 
 class Unsupported(SimswarmError):
     """The input uses a feature of a format or protocol that simswarm doesn't support."""

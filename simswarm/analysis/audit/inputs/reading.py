@@ -302,9 +302,11 @@ def _describe_unknown_services(scenario: Scenario, known: Collection[str]) -> It
 def _describe_public_ports(reading: Reading) -> Iterator[str]:
     """Yield Docker's warning for each port whose host address, such as 127.0.0.1, is ignored."""
     for stack in reading.stacks:
-        for problem in stack.problems:
-            if problem.message.startswith("ignoring IP-address"):
-                yield f"{problem.file}:{problem.line}: {problem.message}"
+        for remark in stack.config.remarks:
+            if remark.path[2:3] == ("ports",):
+                source = stack.sources[min(remark.file, len(stack.sources) - 1)]
+                place = source.document.place((*source.base, *remark.path))
+                yield f"{place.file}:{place.line}: {remark.message}"
 
 
 def _describe_other_image_tags(entries: Collection[str], audited: Scenario) -> Iterator[str]:

@@ -188,7 +188,8 @@ def _check_file_targets(kind: SecretOrConfigKind, file_references: tuple[Referen
         if reference.file in files:
             raise InvalidSpec(
                 f"{kind} references '{files[reference.file]}' and '{reference.name}' have a "
-                f"conflicting target: '{reference.file}'"
+                f"conflicting target: '{reference.file}'",
+                f"{kind}s",
             )
         files[reference.file] = reference.name
 

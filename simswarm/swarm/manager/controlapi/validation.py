@@ -97,8 +97,8 @@ def validate_name(name: str) -> None:
 
 
 def _validate_task(task: TaskSpec) -> None:
-    _validate_resources(task.limits)
-    _validate_resources(task.reservations)
+    _validate_resources(task.limits, "limits")
+    _validate_resources(task.reservations, "reservations")
     if task.restart is not None:
         _validate_restart_policy(task.restart)
     _validate_constraints(task.placement.constraints)
@@ -128,13 +128,17 @@ def _validate_generic_runtime(runtime: Runtime) -> None:
         raise InvalidSpec("Generic runtime is missing payload")
 
 
-def _validate_resources(resources: Resources) -> None:
+def _validate_resources(resources: Resources, field: str) -> None:
     cpus, memory = resources.nano_cpus, resources.memory_bytes
     if cpus != 0 and cpus < NANO_CPUS_MIN:
         formatted = repr(cpus / 1e9).removesuffix(".0")  # as Go prints it
-        raise InvalidSpec(f"invalid cpu value {formatted}: Must be at least 0.001")
+        raise InvalidSpec(
+            f"invalid cpu value {formatted}: Must be at least 0.001", f"{field}.nano_cpus"
+        )
     if memory != 0 and memory < MEMORY_BYTES_MIN:
-        raise InvalidSpec(f"invalid memory value {memory}: Must be at least 4MiB")
+        raise InvalidSpec(
+            f"invalid memory value {memory}: Must be at least 4MiB", f"{field}.memory_bytes"
+        )
 
 
 def _validate_restart_policy(restart: RestartPolicy) -> None:
@@ -172,13 +176,15 @@ def _expand_templates(task: TaskSpec) -> ContainerSpec:
 
 def _validate_container(container: ContainerSpec) -> None:
     if not container.image:
-        raise InvalidSpec("ContainerSpec: image reference must be provided")
+        raise InvalidSpec("ContainerSpec: image reference must be provided", "image")
     if not is_image_name(container.image):
-        raise InvalidSpec(f'ContainerSpec: "{container.image}" is not a valid repository/tag')
+        raise InvalidSpec(
+            f'ContainerSpec: "{container.image}" is not a valid repository/tag', "image"
+        )
     targets: dict[str, None] = {}
     for mount in container.mounts:
         if mount.target in targets:
-            raise InvalidSpec(f"ContainerSpec: duplicate mount point: {mount.target}")
+            raise InvalidSpec(f"ContainerSpec: duplicate mount point: {mount.target}", "mounts")
         targets[mount.target] = None
     if container.health is not None:
         _validate_health_check(container.health)
@@ -191,9 +197,11 @@ def _validate_health_check(health: HealthCheck) -> None:
         ("StartPeriod", health.start_period),
     ):
         if value != 0 and value < MILLISECOND:
-            raise InvalidSpec(f"ContainerSpec: {name} in HealthConfig cannot be less than 1ms")
+            raise InvalidSpec(
+                f"ContainerSpec: {name} in HealthConfig cannot be less than 1ms", "health"
+            )
     if health.retries < 0:
-        raise InvalidSpec("ContainerSpec: Retries in HealthConfig cannot be negative")
+        raise InvalidSpec("ContainerSpec: Retries in HealthConfig cannot be negative", "health")
 
 
 def _validate_service_mode(mode: ServiceMode) -> None:
@@ -229,11 +237,12 @@ def _validate_endpoint(endpoint: EndpointSpec) -> None:
     for port in endpoint.ports:
         if endpoint.mode is EndpointMode.DNSRR and port.mode == "ingress":
             raise InvalidSpec(
-                "EndpointSpec: port published with ingress mode can't be used with dnsrr mode"
+                "EndpointSpec: port published with ingress mode can't be used with dnsrr mode",
+                "ports",
             )
         if port.published == 0:
             continue
         key = (port.published, port.protocol)
         if key in published:
-            raise InvalidSpec("EndpointSpec: duplicate published ports provided")
+            raise InvalidSpec("EndpointSpec: duplicate published ports provided", "ports")
         published[key] = None
