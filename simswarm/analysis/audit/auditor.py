@@ -242,6 +242,7 @@ class _AuditState:
             origins=audit_input.origins,
             runs=runs,
             is_interrupted=is_interrupted,
+            compared_files=audit_input.compared_files,
             caveats=(
                 *audit_input.comparison_scope,
                 *(f"assumed {count}" for count in audit_input.default_node_counts),

@@ -121,15 +121,23 @@ class Report:
     runs: int
     is_interrupted: bool
     caveats: tuple[str, ...] = ()
-    """The assumptions on which the verdict depends most. They are shown next to the verdict."""
+    """The assumptions on which the verdict depends most."""
     unchecked_places: Mapping[str, Place] = field(default_factory=dict)
     """The location of each line in `unchecked` that is about one skipped service."""
+    compared_files: tuple[str, ...] = ()
+    """The files of the older version; empty if there is none."""
+
+    @property
+    def verdict_notes(self) -> tuple[str, ...]:
+        """The lines shown next to the verdict: the basis of a comparison, and the caveats."""
+        basis = f"compared with {', '.join(self.compared_files)}: only new findings fail"
+        return (basis, *self.caveats) if self.compared_files else self.caveats
 
     @property
     def assumptions(self) -> tuple[str, ...]:
         """All assumptions of the audit."""
         routine = (assumption.text for assumption in self.routine_assumptions)
-        return (*self.caveats, *self.input_assumptions, *routine)
+        return (*self.verdict_notes, *self.input_assumptions, *routine)
 
     @property
     def findings(self) -> list[Finding]:

@@ -130,7 +130,7 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
 
 def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:
     """Describe the experiments without a result; those with the same reason share a line."""
-    by_reason: dict[str, list[str]] = {}
+    by_reason: dict[str, list[Experiment]] = {}
     retry = ""
     for experiment, observation in results.observations.items():
         if reason := observation.incomplete_reason:
@@ -138,12 +138,13 @@ def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:
                 if _is_failed_start_reported(results, observation):
                     continue  # Each node has also failed with the seed of the baseline.
                 reason = f"the first deploy failed with seed {observation.seed}: {reason}"
-            by_reason.setdefault(reason, []).append(describe_experiment(experiment))
+            by_reason.setdefault(reason, []).append(experiment)
         elif isinstance(experiment, Patch) and experiment.restarted:
             retry = f"; the other services' results are for {describe_experiment(experiment)}"
-    for incomplete_reason, names in by_reason.items():
-        note = retry if describe_experiment(Patch()) in names else ""
-        yield f"{', '.join(dict.fromkeys(names))}: {incomplete_reason}{note}"
+    for incomplete_reason, experiments in by_reason.items():
+        names = dict.fromkeys(map(describe_experiment, experiments))
+        note = retry if Patch() in experiments else ""
+        yield f"{', '.join(names)}: {incomplete_reason}{note}"
 
 
 def _prefer_lost_quorum_in_deploy(setup: Setup, finding: Finding) -> Finding:

@@ -176,7 +176,8 @@ def _explain_shortage(setup: Setup, baseline: Observation, service: str, observe
         return f"{place.file}:{place.line}: {mistake.explanation}"
     # A task that has a node but doesn't start would fail on the real nodes too.
     effect = baseline.services.get(service)
-    lacks_node = observed == NO_ELIGIBLE_NODE or (effect is not None and bool(effect.pending))
+    is_pending = effect is not None and bool(effect.pending)
+    lacks_node = is_pending or setup.profiles[service].is_global_without_nodes
     if lacks_node and not audit_input.is_cluster_known:
         return f"{observed}; describe your nodes with --on"
     return observed

@@ -22,18 +22,13 @@ class Axis(NamedTuple):
 
     title: str
     limit: float | None = None
-
-    @property
-    def is_time(self) -> bool:
-        """True if the axis is measured in seconds."""
-        return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
+    symbol: str = ""
+    """`s` or `%`; empty for a count."""
 
     @property
     def unit(self) -> str:
-        """The text after a number on this axis: `s`, `%`, or what is counted."""
-        if self.is_time:
-            return "s"
-        return "%" if self.title.endswith(" in %") else f"({self.title})"
+        """The text after a number on this axis: its symbol, or what is counted."""
+        return self.symbol or f"({self.title})"
 
 
 def is_unlimited_at_zero(path: str) -> bool:
@@ -73,7 +68,7 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
         case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
         case expect.DeadlineExpectation() | expect.Eventually():
-            return Axis(f"seconds until '{measure}' holds", _to_seconds(check.within))
+            return Axis(f"seconds until '{measure}' holds", _to_seconds(check.within), "s")
         case _:
             return Axis(measure)
 
@@ -86,18 +81,18 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
     """
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
-        return Axis(f"p{percent} of latencies in seconds", _to_seconds(limit))
+        return Axis(f"p{percent} of latencies in seconds", _to_seconds(limit), "s")
     if isinstance(check.failed_requests, Portion):
-        return Axis("failed requests in %", check.failed_requests.millionths / 1e4)
+        return Axis("failed requests in %", check.failed_requests.millionths / 1e4, "%")
     if check.failed_requests is not None:
         return Axis("failed requests", check.failed_requests)
     if check.broken_connections is not None:
         return Axis("broken connections", check.broken_connections)
     if isinstance(check.min, Portion):
-        return Axis("lowest share of running tasks in %", check.min.millionths / 1e4)
+        return Axis("lowest share of running tasks in %", check.min.millionths / 1e4, "%")
     if check.min is not None:
         return Axis("lowest number of running tasks", check.min)
-    return Axis("longest downtime in seconds", _to_seconds(check.max_downtime))
+    return Axis("longest downtime in seconds", _to_seconds(check.max_downtime), "s")
 
 
 def _to_seconds(duration: Duration | None) -> float | None:

@@ -145,7 +145,8 @@ class AvailabilityChecker(AlwaysChecker):
             self._own.observe(now, is_down=is_down, cause=cause)
             isolated = []
             if not is_down and not any(flow.is_certain for flow in self._monitored):
-                cause = find_broken_dependency(view, check.service)
+                failure = find_broken_dependency(view, check.service)
+                cause = failure.description if failure else ""
                 isolated = find_isolated_nodes(view, check.service)
             is_down |= bool(cause)
             self._inferred.observe(now, is_down=is_down, cause=cause)

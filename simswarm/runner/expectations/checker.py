@@ -533,13 +533,15 @@ class AlwaysChecker(ExpectationChecker):
     def finish(self, now: Instant) -> None:
         """Pass if the whole window was evaluated and no limit was exceeded."""
         why_partial = self._explain_partial_measurement(now)
-        self.partial = bool(why_partial)
+        was_interrupted, self.partial = self.partial, bool(why_partial)
         if not self.has_evaluated:
             if self.verdict is None and not self.decide_if_never_started(self.window):
                 self.decide("undecided", None, why_partial or self._explain_empty_window(now))
             return
-        if self.verdict is None and self.partial and not self.is_broken():
-            self.decide("undecided", None, why_partial)
+        if was_interrupted:
+            self.message = ""  # The reason is put before the partial result below.
+        elif self.verdict is None and self.partial and not self.is_broken():
+            self.decide("undecided", None, "")
         self.close(now)
         if (
             self.verdict is None
@@ -551,8 +553,9 @@ class AlwaysChecker(ExpectationChecker):
         if self.verdict is None:
             self.decide("fail" if self.is_broken() else "pass", now, "")
         self.describe()
-        if why_partial not in self.message:
-            self.message = f"{why_partial}; partial result: {self.message}"
+        if why_partial:
+            so_far = f"; partial result: {self.message}" if self.message else ""
+            self.message = why_partial + so_far
         if self._failed_in_first_deploy:
             self.message += f"; {FIRST_DEPLOY_HINT}"
 

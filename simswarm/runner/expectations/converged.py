@@ -167,8 +167,7 @@ class StabilityTracker:
         remarks = []
         for service in self._get_selected_services() or ():
             running, current = self._view.count_running_containers(service), service.up_to_date
-            shows_count = self._describe_service(service).endswith(f" {current}/{service.desired}")
-            if shows_count and current < running:
+            if current < running and not self._explain_shortfall(service):
                 remarks.append(
                     f"{service.name} has {running} running, but only {current} with the current "
                     "spec and not being stopped"
@@ -186,18 +185,26 @@ class StabilityTracker:
         return [service.name for service in self._get_selected_services() or () if service.updating]
 
     def _describe_service(self, service: ServiceFacts) -> str:
+        return self._explain_shortfall(service) or self._format_task_count(service)
+
+    def _explain_shortfall(self, service: ServiceFacts) -> str:
+        """Return why a service hasn't converged, or "" if only its count of tasks shows it."""
         if service.updating:
             return f"{service.name} is being updated"
         if service.is_job:
             return f"{service.name} {service.completed}/{service.desired} complete"
-        running = min(service.up_to_date, self._view.count_running_containers(service))
         if nodes := self._view.committed.find_nodes_missing_task(service):
             return f"{service.name} is not running on {', '.join(nodes)}"
-        if running == service.desired:
+        if self._count_current_tasks(service) == service.desired:
             return f"{service.name} has more tasks than desired"
-        count = f"{service.name} {running}/{service.desired}"
         forgotten = explain_forgotten_tasks(service)
-        return f"{count}: {forgotten}" if forgotten else count
+        return f"{self._format_task_count(service)}: {forgotten}" if forgotten else ""
+
+    def _format_task_count(self, service: ServiceFacts) -> str:
+        return f"{service.name} {self._count_current_tasks(service)}/{service.desired}"
+
+    def _count_current_tasks(self, service: ServiceFacts) -> int:
+        return min(service.up_to_date, self._view.count_running_containers(service))
 
     def _find_booting_nodes(self) -> list[str]:
         return [name for name, at in self._view.truth.booting.items() if at <= self.boots_until]

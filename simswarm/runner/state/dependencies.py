@@ -7,12 +7,21 @@ The dependencies are the `calls` and quorums under `applications`. Actual reques
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
 
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
 from simswarm.swarm.model.specs import EndpointMode
 from simswarm.worlds.sim.machine.known_images import find_known_image
+
+
+class DependencyFailure(NamedTuple):
+    """The reason why a service is unusable."""
+
+    description: str
+    """The failure as shown to the user, such as `db is down`."""
+    is_quorum_loss: bool = False
 
 
 def find_called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
@@ -58,15 +67,15 @@ def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") 
     return ""
 
 
-def find_broken_dependency(view: ClusterView, service: str) -> str:
-    """Return the dependency failure that makes a service unusable, such as `db is down`.
+def find_broken_dependency(view: ClusterView, service: str) -> DependencyFailure | None:
+    """Return the dependency failure that makes a service unusable.
 
     A service is unusable without its quorum, without disk space for its data, or without a service
-    that it is required to call and can reach. Return "" if all its dependencies are available.
+    that it is required to call and can reach. Return None if all its dependencies are available.
     """
     if not view.has_network_faults:
         return _explain_unusable_service(view, service, None, ())
-    reason = ""
+    reason = None
     for node in sorted(_find_serving_nodes(view, service)):
         reason = _explain_unusable_service(view, service, {node}, ())
         if not reason:
@@ -99,15 +108,15 @@ def find_isolated_nodes(view: ClusterView, service: str) -> list[str]:
 
 def _explain_unusable_service(
     view: ClusterView, service: str, nodes: set[str] | None, callers: tuple[str, ...]
-) -> str:
+) -> DependencyFailure | None:
     """Return the failed dependency of a service's containers on `nodes` (None: on any node)."""
     joined = find_quorum_services(view, service)
     if joined and not any(
         has_quorum(view, node, joined) for node in nodes or _find_serving_nodes(view, service)
     ):
-        return f"{service} has no quorum"
+        return DependencyFailure(f"{service} has no quorum", is_quorum_loss=True)
     if _is_out_of_space(view, service):
-        return f"{service} can't write to its full disk"
+        return DependencyFailure(f"{service} can't write to its full disk")
     callers = (*callers, service)
     for call in _get_declared_calls(view, service):
         if call.optional:
@@ -116,9 +125,11 @@ def _explain_unusable_service(
             _explain_unavailable_callee(view, callee, nodes, callers)
             for callee in _resolve_callees(view, service, call)
         ]
+        if not reasons:
+            return DependencyFailure(f"{service} can't find {' or '.join(call.names)}")
         if all(reasons):
-            return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
-    return ""
+            return reasons[0]
+    return None
 
 
 def _is_out_of_space(view: ClusterView, service: str) -> bool:
@@ -140,16 +151,16 @@ def _is_out_of_space(view: ClusterView, service: str) -> bool:
 
 def _explain_unavailable_callee(
     view: ClusterView, callee: str, sources: set[str] | None, callers: tuple[str, ...]
-) -> str:
-    """Return the reason why a callee is unavailable from the nodes `sources`, or "" if it isn't."""
+) -> DependencyFailure | None:
+    """Return the reason why a callee is unavailable from the nodes `sources`, if it is."""
     if not view.truth.serving[callee]:
-        return f"{callee} is down"
+        return DependencyFailure(f"{callee} is down")
     nodes = None
     if sources is not None:
         nodes = _select_reachable_nodes(view, sources, _find_serving_nodes(view, callee))
         if not nodes:
-            return f"{callers[-1]} can't reach {callee}"
-    return "" if callee in callers else _explain_unusable_service(view, callee, nodes, callers)
+            return DependencyFailure(f"{callers[-1]} can't reach {callee}")
+    return None if callee in callers else _explain_unusable_service(view, callee, nodes, callers)
 
 
 def _select_reachable_nodes(

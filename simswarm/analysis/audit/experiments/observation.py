@@ -326,8 +326,8 @@ class _Observer:
 
     def _has_lost_quorum(self, service: str) -> bool:
         members = find_quorum_services(self._view, service)
-        reasons = (find_broken_dependency(self._view, member) for member in members)
-        return bool(members) and all(reason.endswith("has no quorum") for reason in reasons)
+        failures = (find_broken_dependency(self._view, member) for member in members)
+        return bool(members) and all(failure and failure.is_quorum_loss for failure in failures)
 
     def build_observation(self) -> Observation:
         runner, view = self._runner, self._view

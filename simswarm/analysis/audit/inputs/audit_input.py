@@ -65,6 +65,8 @@ class AuditInput:
     """The variables and files for which `stacks` contains placeholders."""
     skipped_files: Sequence[str] = ()
     """The YAML files in the audited directories that were not taken for stacks."""
+    compared_files: tuple[str, ...] = ()
+    """The files of the older version."""
     comparison_scope: Sequence[str] = ()
     """With `--against`, the lines that say which stacks are compared, and which are not."""
     renamed_stacks: Mapping[str, NameChange] = field(default_factory=dict)

@@ -31,7 +31,6 @@ from simswarm.files.userfiles import real_path
 from simswarm.scenario.text.files import SearchPaths
 from simswarm.swarm.base.errors import ScenarioError
 
-COMPARED_WITH = "compared with"
 """The beginning of the caveat that only names the old files."""
 _WAY_OUT = "to audit only the new version, omit --against"
 
@@ -82,7 +81,8 @@ def read_versions(
             old = name_misaddressed_networks(_add_task_hosts(old, options, name), name)
             old_files = _locate_files(old, build_search_paths(older.matched, stacks))
             shared = describe_shared_files(old_files, _locate_files(current, {}))
-            current = replace(current, comparison_scope=[*scope, *shared])
+            compared = tuple(map(str, list_files(older.matched)))
+            current = replace(current, compared_files=compared, comparison_scope=[*scope, *shared])
     return Versions(current, old, files)
 
 
@@ -157,12 +157,9 @@ def _list_skipped_files(arguments: Sequence[StackArgument], audited: Sequence[Pa
 def _describe_scope(old: OldStacks, current: StackPaths) -> Iterator[str]:
     if not old.matched:
         yield "no older version: all findings are new"
-    else:
-        files = ", ".join(map(str, list_files(old.matched)))
-        yield f"{COMPARED_WITH} {files}: only new findings fail"
-        if isinstance(current, Mapping) and isinstance(old.matched, Mapping):
-            added = [name for name in current if name not in old.matched]
-            yield from (f"no older version of {name}: all its findings are new" for name in added)
+    elif isinstance(current, Mapping) and isinstance(old.matched, Mapping):
+        added = [name for name in current if name not in old.matched]
+        yield from (f"no older version of {name}: all its findings are new" for name in added)
     for change in old.name_changes:
         if change.is_certain:
             yield f"assumed: the stack {change.old} is removed before {change.new} is deployed"

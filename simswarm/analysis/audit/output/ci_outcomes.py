@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.analysis.audit.inputs.versions import COMPARED_WITH
 from simswarm.analysis.audit.report import Report, Threshold
 from simswarm.report.pipeline import Outcome, Status
 from simswarm.swarm.base.words import plural
@@ -41,8 +40,7 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         yield Outcome(
             f"not checked {number}", "undecided", reason, report.unchecked_places.get(reason)
         )
-    caveats = [caveat for caveat in report.caveats if not caveat.startswith(COMPARED_WITH)]
-    for number, caveat in enumerate(caveats, 1):
+    for number, caveat in enumerate(report.caveats, 1):
         yield Outcome(f"note {number}", "warning", caveat)
     if report.is_interrupted:
         yield Outcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")

@@ -80,7 +80,7 @@ class TextReport:
         if report.is_interrupted:
             verdict, total = "INCOMPLETE", f"{total} · interrupted, and no fix was tested"
         yield from self._wrap(f"{verdict:<7} ", total)
-        for caveat in report.caveats:
+        for caveat in report.verdict_notes:
             yield from self._wrap(_INDENT, caveat)
 
     # ── findings ─────────────────────────────────────────────────────────────────────────────

@@ -33,15 +33,16 @@ def test_other_yaml_files_in_a_directory_are_recorded():
 
 def test_an_old_stack_without_a_new_version_is_named():
     Path("old/forum.yml").write_text(STACK)
-    compared, missing = read("new", "old").current.comparison_scope
-    assert compared.startswith("compared with old/wiki.yml")
+    current = read("new", "old").current
+    (missing,) = current.comparison_scope
+    assert current.compared_files == ("old/wiki.yml",)
     assert missing.endswith("old/forum.yml")
 
 
 def test_stacks_with_different_guessed_names_are_assumed_to_have_one_name():
     Path("old/wiki.yml").rename("old/pages.yml")
-    assert "pages and wiki are deployed under one" in read("new", "old").current.comparison_scope[1]
-    assert not read("new/wiki.yml", "old/pages.yml").current.comparison_scope[1:]
+    assert "pages and wiki are deployed under one" in read("new", "old").current.comparison_scope[0]
+    assert not read("new/wiki.yml", "old/pages.yml").current.comparison_scope
 
 
 def test_stacks_without_a_common_service_are_not_matched():
@@ -58,7 +59,7 @@ def test_an_empty_old_file_means_that_there_is_no_older_version():
     Path("new/forum.yml").write_text(STACK)
     current, old, _ = read("new", {"wiki": "old/wiki.yml", "forum": "empty.yml"})
     assert list(old.stacks) == ["wiki"]
-    assert current.comparison_scope[1:] == ["no older version of forum: all its findings are new"]
+    assert current.comparison_scope == ["no older version of forum: all its findings are new"]
 
 
 @pytest.mark.parametrize(

@@ -10,10 +10,12 @@ ONE_SHOT = {"app": {"image": "app:1", "deploy": {"restart_policy": {"condition":
 
 
 def test_caveats_are_warnings_except_for_the_list_of_old_files(tmp_path):
-    caveats = ("compared with old.yml: only new findings fail", "scaled to 0 replicas: db")
-    report = replace(audited(tmp_path, ONE_SHOT), unchecked=(), caveats=caveats)
+    caveats = ("scaled to 0 replicas: db",)
+    report = audited(tmp_path, ONE_SHOT)
+    report = replace(report, unchecked=(), caveats=caveats, compared_files=("old.yml",))
+    assert report.verdict_notes == ("compared with old.yml: only new findings fail", *caveats)
     (outcome,) = build_ci_outcomes(report, Threshold())
-    assert (outcome.status, outcome.message) == ("warning", caveats[1])
+    assert (outcome.status, outcome.message) == ("warning", caveats[0])
 
 
 def test_a_skipped_service_has_its_file_and_line(tmp_path):

@@ -73,7 +73,7 @@ class Sections:
         return (
             f"<header><h1>Audit of {escape_html(report.name)}</h1>"
             f'<p class="verdict">{_render_badge(verdict)} {counts}</p>'
-            f"{_render_list(report.caveats)}</header>"
+            f"{_render_list(report.verdict_notes)}</header>"
         )
 
     def _render_problem(self, group: Group) -> str:
