@@ -16,7 +16,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import compile_path
 from starlette.types import Receive, Scope, Send
 
-from simswarm.docker.api.errors import ApiError, build_not_simulated_error, to_api_error
+from simswarm.docker.api.errors import ApiError, NotSimulatedError, to_api_error
 from simswarm.docker.api.versions import (
     adapt_error_to_version,
     adapt_response_to_version,
@@ -301,7 +301,7 @@ def split_api_version(http: Request) -> tuple[str, str]:
 
 async def _refuse_unsimulated_endpoint(request: ApiRequest) -> None:
     """Reject a request for a Docker Engine API endpoint that simswarm doesn't simulate."""
-    raise build_not_simulated_error(request.text)
+    raise NotSimulatedError(request.text)
 
 
 def _is_polling_request(request: ApiRequest) -> bool:

@@ -29,6 +29,7 @@ from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.machine.shell import UnknownCommand
 from simswarm.worlds.sim.machine.volumes import (
     LocalVolume,
     build_implicit_volume,
@@ -75,7 +76,7 @@ class LocalContainer:
     is_signalled: bool = False
     """True once the `kill` event for the container's SIGTERM has been emitted."""
     probes: ProbeHistory = field(default_factory=ProbeHistory)
-    unknown_command: str | None = None
+    unknown_command: UnknownCommand | None = None
     """The part of a client's command at which the simulated shell has stopped interpreting it."""
 
 

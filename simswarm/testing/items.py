@@ -119,8 +119,8 @@ class ScenarioItem(pytest.Item):
     def reportinfo(self) -> tuple[Path, int | None, str]:
         return self.path, None, self.name
 
-    def build_report_lines(self) -> list[str]:
-        """Save the failed run, and return the report lines that explain how to reproduce it."""
+    def build_report_lines(self) -> tuple[list[str], int]:
+        """Save the failed run, and return the lines for its report and the number of bundles."""
         from simswarm.testing.failures import (
             SavedRun,
             get_runs_directory,
@@ -141,7 +141,8 @@ class ScenarioItem(pytest.Item):
                 bundle = save_bundle(self.run, folder / f"{stem}-{self.run.seed}-{digest}.swrun")
             except OSError as error:  # not `OptionalOutput`: pytest may turn warnings into errors
                 warnings.append(f"the run can't be saved: {error}")
-        return SavedRun(self.path, bundle, command, warnings=warnings).lines()
+        saved = SavedRun(self.path, bundle, command, warnings=warnings)
+        return saved.lines(), int(bundle is not None)
 
 
 def _describe_failures(run: Run) -> Iterator[str]:

@@ -332,7 +332,7 @@ def pytest_runtest_makereport(
     if not failed and item.config.getoption("simswarm_save") != "all":
         return report
     error = None if call.excinfo is None else call.excinfo.value
-    lines = (
+    lines, report.simswarm_bundles = (  # type: ignore[attr-defined]  # xdist passes attributes on
         item.build_report_lines()
         if hasattr(item, "build_report_lines")
         else _build_report_lines(item, error)
@@ -354,10 +354,11 @@ def _get_violations(source: object) -> Sequence[tuple[str, object]]:
     return getattr(source, "violations", ())
 
 
-def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[str]:
+def _build_report_lines(item: pytest.Item, error: BaseException | None) -> tuple[list[str], int]:
+    """Save the runs of a test; return the lines for its report, and the number of bundles."""
     sources = _get_runs()
     if not sources:
-        return []
+        return [], 0
     from simswarm.testing import failures
 
     _, _, test = item.nodeid.partition("::")
@@ -369,7 +370,7 @@ def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[
         words.append(f"--simswarm-example={example}")
     folder, command = failures.get_runs_directory(item.config), shlex.join(words)
     lines = []
-    omitted = 0
+    omitted = bundles = 0
     for number, source in enumerate(sources, 1):
         has_violations = bool(_get_violations(source))
         if number <= len(sources) - MAX_SAVED_RUNS and not has_violations:
@@ -384,16 +385,16 @@ def _build_report_lines(item: pytest.Item, error: BaseException | None) -> list[
             lines.append(f"the run can't be saved: {problem}")
         else:
             lines += saved.lines()
+            bundles += saved.bundle is not None
     if omitted:
         lines.append(f"earlier swarms that violated no invariant and weren't saved: {omitted}")
-    return lines
+    return lines, bundles
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print how many failed runs were saved, and where."""
     failed = terminalreporter.stats.get("failed", ())
-    texts = [text for report in failed for name, text in report.sections if name == SECTION]
-    kept = sum(text.count("simswarm replay") for text in texts)
+    kept = sum(getattr(report, "simswarm_bundles", 0) for report in failed)
     if kept:
         from simswarm.testing.failures import get_runs_directory
 

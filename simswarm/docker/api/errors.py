@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from simswarm.docker.errors import FROM_DAEMON
 
-NOT_SIMULATED = "simswarm does not simulate "
 _STATUS_BY_PREFIX = {
     "rpc error: code = InvalidArgument": 400,
     "rpc error: code = FailedPrecondition": 400,
@@ -42,13 +41,16 @@ class ApiError(Exception):
         self.status, self.message, self.is_plain = status, message, is_plain
 
 
+class NotSimulatedError(ApiError):
+    """The HTTP 501 error for a dockerd feature that simswarm does not simulate."""
+
+    def __init__(self, feature: str) -> None:
+        super().__init__(501, f"simswarm does not simulate {feature}.")
+        self.feature = feature
+
+
 def to_api_error(cli_message: str) -> ApiError:
     """Convert a daemon error, as printed by the Docker CLI, to an HTTP error response."""
     text = cli_message.removeprefix(FROM_DAEMON)
     statuses = (status for prefix, status in _STATUS_BY_PREFIX.items() if text.startswith(prefix))
     return ApiError(next(statuses, 500), text)
-
-
-def build_not_simulated_error(feature: str) -> ApiError:
-    """Return the HTTP 501 error for a dockerd feature that simswarm does not simulate."""
-    return ApiError(501, f"{NOT_SIMULATED}{feature}.")

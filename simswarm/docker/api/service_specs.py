@@ -14,7 +14,7 @@ from enum import IntEnum
 from typing import Any, TypeVar
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.errors import ApiError, build_not_simulated_error, to_api_error
+from simswarm.docker.api.errors import ApiError, NotSimulatedError, to_api_error
 from simswarm.docker.api.object_json import Json, dashed_enum_name, omit_empty
 from simswarm.docker.api.privileges import read_security_options
 from simswarm.docker.api.versions import SERVICE_SPEC, Api, drop_fields_not_in_version
@@ -122,7 +122,7 @@ def _read_task_spec(task: Json, deprecated_networks: Sequence[Json]) -> specs.Ta
     if ("ContainerSpec" in task) != (runtime == "container"):
         raise ApiError(400, "mismatched Runtime and *Spec fields")
     if runtime == "plugin":
-        raise build_not_simulated_error("services that run plugins")
+        raise NotSimulatedError("services that run plugins")
     resources, placement = task.get("Resources", {}), task.get("Placement", {})
     placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
     return specs.TaskSpec(
@@ -339,7 +339,7 @@ def _read_service_mode(body: Json) -> specs.ServiceMode:
     if len(body) > 1:
         raise ApiError(400, "must specify only one service mode")
     if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):
-        raise build_not_simulated_error(f"services with more than {MAX_REPLICAS:,} replicas")
+        raise NotSimulatedError(f"services with more than {MAX_REPLICAS:,} replicas")
     match body:
         case {"Global": _}:
             return specs.Global()

@@ -218,7 +218,8 @@ class Syntax(NamedTuple):
         self._check_argument_count(name, len(parsed.args))
         for flag in parsed.given:
             if not parsed.flags[flag].supported:
-                raise Unsupported(f"--{flag} of docker {name} is not supported yet")
+                feature = f"--{flag} of docker {name}"
+                raise Unsupported(f"{feature} is not supported yet", feature=feature)
         return parsed
 
     def _check_argument_count(self, name: str, count: int) -> None:

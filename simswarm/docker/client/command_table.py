@@ -105,7 +105,8 @@ class CommandTable(NamedTuple):
         if word in group.commands:
             return name, group.commands[word]
         if word in group.unimplemented_commands:
-            raise Unsupported(f"docker {name} is not supported yet")
+            feature = f"docker {name}"
+            raise Unsupported(f"{feature} is not supported yet", feature=feature)
         if group is self.top_level:
             hint = suggest_similar_name(word, [*self.groups, *group.known])
             raise UsageError(f"'{word}' is not a docker command.{hint}", word)

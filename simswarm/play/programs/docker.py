@@ -35,7 +35,7 @@ async def docker(invocation: Invocation) -> int:
         ) from None
     except Unsupported as error:
         check_replica_refusal(error.message)
-        what = error.message.removesuffix(" yet").removesuffix(" is not supported")
+        what = error.feature or error.message
         raise build_not_simulated_error("; ".join(filter(None, (what, error.hint)))) from None
     except Refusal as refusal:
         await invocation.print(refusal.output)

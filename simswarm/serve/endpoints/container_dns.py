@@ -14,6 +14,10 @@ from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.shell import UnknownCommand
 
 
+class UnknownLookup(UnknownCommand):
+    """Raised for a DNS query whose answer isn't simulated; the message names it."""
+
+
 @dataclass(frozen=True)
 class ContainerResolver:
     """Resolves names with the node's gossip tables, or else among the node's containers."""
@@ -25,7 +29,7 @@ class ContainerResolver:
         """Return the IP addresses of a host name.
 
         Raises:
-            UnknownCommand: The name is outside the swarm, or needs gossip, which is off.
+            UnknownLookup: The name is outside the swarm, or needs gossip, which is off.
         """
         if not self._is_daemon_up():
             return []
@@ -40,7 +44,7 @@ class ContainerResolver:
         """Return the name `CONTAINER.NETWORK` of an IP address, if it has one.
 
         Raises:
-            UnknownCommand: The address is outside the swarm, or needs gossip, which is off.
+            UnknownLookup: The address is outside the swarm, or needs gossip, which is off.
         """
         if not self._is_daemon_up():
             return []
@@ -134,11 +138,11 @@ class ContainerResolver:
         )
 
     def _require_simulated(self, query: str, *, is_external: bool) -> None:
-        """Raise `UnknownCommand` unless Docker would certainly have no answer either."""
+        """Raise `UnknownLookup` unless Docker would certainly have no answer either."""
         if is_external:
-            raise UnknownCommand(f"a lookup of {query}, which Docker forwards to the host's DNS")
+            raise UnknownLookup(f"a lookup of {query}, which Docker forwards to the host's DNS")
         if not self._request.session.runner.scenario.cluster.gossip:
-            raise UnknownCommand(f"a lookup of {query} without cluster.gossip")
+            raise UnknownLookup(f"a lookup of {query} without cluster.gossip")
 
 
 @dataclass(frozen=True)

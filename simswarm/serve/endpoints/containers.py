@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from starlette.responses import Response
 
-from simswarm.docker.api.errors import ApiError, build_not_simulated_error
+from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.filters import FilterPredicate, apply_filters, has_label
 from simswarm.docker.units import format_api_timestamp
@@ -101,7 +101,7 @@ async def _list_containers(request: ApiRequest) -> object:
     filters, limit = request.filters((*tests, "publish", "expose")), request.count("limit") or None
     for key, value in filters:
         if key not in tests:
-            raise build_not_simulated_error(f"the filter '{key}' for containers")
+            raise NotSimulatedError(f"the filter '{key}' for containers")
         if key in _FILTER_VALUES and value not in _FILTER_VALUES[key][0].split():
             raise ApiError(400, _FILTER_VALUES[key][1].format(value))
         if key == "exited" and not re.fullmatch("[-+]?[0-9]+", value):
@@ -227,7 +227,7 @@ async def _start_container(request: ApiRequest) -> Response:
     if old.running:
         return Response(status_code=304)
     if old.config.task:
-        raise build_not_simulated_error("starting the container of a task by hand")
+        raise NotSimulatedError("starting the container of a task by hand")
     container.state = Container(old.id, old.config, old.behaviour, old.image)
     try:
         for network in networks:
@@ -277,7 +277,7 @@ async def _run_container_command(
         await _terminate_container(request, container, end.value)
     except UnknownCommand as unknown:
         # The container keeps running until it is stopped.
-        container.unknown_command = str(unknown)
+        container.unknown_command = unknown
 
 
 def _echoes_stdin(config: ContainerConfig) -> bool:
@@ -346,7 +346,7 @@ async def _kill_container(request: ApiRequest) -> Response:
         code = _EXIT_BY_SIGNAL[signal]
         await _terminate_container(request, container, code, signal=9 if code == KILLED else 15)
     elif signal not in _IGNORED_SIGNALS:
-        raise build_not_simulated_error(f"the signal '{signal}'")
+        raise NotSimulatedError(f"the signal '{signal}'")
     return Response(status_code=204)
 
 

@@ -18,7 +18,7 @@ from fnmatch import fnmatchcase
 
 from starlette.responses import Response
 
-from simswarm.docker.api.errors import ApiError, build_not_simulated_error
+from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.filters import Filters
 from simswarm.scenario.model import Event
@@ -233,7 +233,7 @@ def get_or_pull_image(request: ApiRequest, name: str) -> Image:
 
 async def _pull_image(request: ApiRequest) -> Response:
     if request.query("fromSrc"):
-        raise build_not_simulated_error("importing images")
+        raise NotSimulatedError("importing images")
     name, tag = request.query("fromImage"), request.query("tag")
     _check_image_name(name)
     if tag:

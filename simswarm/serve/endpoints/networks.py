@@ -13,7 +13,7 @@ from ipaddress import IPv4Network
 
 from starlette.responses import Response
 
-from simswarm.docker.api.errors import ApiError, build_not_simulated_error
+from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.api.ipam import check_ipam
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.dates import parse_timestamp
@@ -285,7 +285,7 @@ async def _disconnect_container(request: ApiRequest) -> None:
     if name not in views.get_endpoints(request, container):
         raise ApiError(500, f"container {container.state.id} is not connected to network {name}")
     if container.endpoints.pop(name, None) is None:
-        raise build_not_simulated_error("disconnecting a task from a network of its service")
+        raise NotSimulatedError("disconnecting a task from a network of its service")
     left = [network for network in container.connected if network.name == name]
     request.daemon.disconnect(container, left, request.wall)
 

@@ -170,7 +170,7 @@ class TaskDatabase:
         try:
             record = _decoder.decode(payload)
         except (msgspec.DecodeError, ValueError) as error:
-            raise StorageCorrupt(f"{TASKS_FILE}: record of an unknown kind: {error}") from None
+            raise StorageCorrupt(f"record of an unknown kind: {error}", TASKS_FILE) from None
         self._record_count += 1
         match record:
             case TaskAssigned(task):

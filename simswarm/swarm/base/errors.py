@@ -61,15 +61,17 @@ class Unsupported(SimswarmError):
 
     code = "unimplemented"
 
-    def __init__(self, message: str, hint: str = "") -> None:
+    def __init__(self, message: str, hint: str = "", *, feature: str = "") -> None:
         """Create the error.
 
         Args:
             message: The description of the unsupported feature.
             hint: A supported alternative, or an empty string.
+            feature: The name of the feature, if `message` only says that it isn't supported.
         """
         super().__init__(message)
         self.hint = hint
+        self.feature = feature
 
 
 class NotFound(SimswarmError):
@@ -158,6 +160,16 @@ class StorageCorrupt(SimswarmError):
     """Stored data is corrupt in a way that a crash can't have caused."""
 
     code = "data loss"
+
+    def __init__(self, message: str, file: str = "") -> None:
+        """Create the error.
+
+        Args:
+            message: The description of the damage.
+            file: The damaged file or record, if known; its name is put before the message.
+        """
+        super().__init__(f"{file}: {message}" if file else message)
+        self.file = file
 
 
 class ScenarioError(SimswarmError):

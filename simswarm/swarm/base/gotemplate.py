@@ -203,7 +203,8 @@ def _tokenize_action(action: str, functions: Functions) -> tuple[Token, ...]:
         raise _ParseError("missing value for command")
     word = tokens[0].text
     if word in _UNSUPPORTED:
-        raise Unsupported(f"'{word}' in a template is not supported yet")
+        feature = f"'{word}' in a template"
+        raise Unsupported(f"{feature} is not supported yet", feature=feature)
     for token in tokens:
         known = (*_KEYWORDS, *_CONSTANTS, *FUNCTIONS, *functions)
         if token.kind == "word" and token.text not in known:

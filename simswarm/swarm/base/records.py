@@ -61,7 +61,7 @@ def recover(contents: bytes, name: str) -> RecoveredRecords:
     if not contents:
         return RecoveredRecords((), 0)
     if contents[0] != FORMAT_VERSION:
-        raise StorageCorrupt(f"{name}: unknown format version {contents[0]}")
+        raise StorageCorrupt(f"unknown format version {contents[0]}", name)
     records: list[bytes] = []
     position, end = len(HEADER), len(contents)
     while position < end:
@@ -71,7 +71,7 @@ def recover(contents: bytes, name: str) -> RecoveredRecords:
         records.append(payload)
         position += _FRAME.size + len(payload)
     if position < end and _has_valid_record_after(contents, position):
-        raise StorageCorrupt(f"{name}: record {len(records) + 1} is damaged")
+        raise StorageCorrupt(f"record {len(records) + 1} is damaged", name)
     return RecoveredRecords(tuple(records), end - position)
 
 
@@ -87,7 +87,7 @@ def read_last_record(
     try:
         return decode(records[-1]) if records else None
     except ValueError as error:
-        raise StorageCorrupt(f"{name}: unknown content: {error}") from None
+        raise StorageCorrupt(f"unknown content: {error}", name) from None
 
 
 def _read_payload_at(contents: bytes, position: int) -> bytes | None:

@@ -133,7 +133,7 @@ def load_credentials(disk: Mapping[str, bytes], unlock: bytes) -> tuple[Credenti
     if file is None:
         return None
     if file.format != FORMAT:
-        raise StorageCorrupt(f"{IDENTITY_FILE}: unknown format version {file.format}")
+        raise StorageCorrupt(f"unknown format version {file.format}", IDENTITY_FILE)
     secret = _decrypt_secret(file.secret, unlock)
     credentials = Credentials(
         file.node_id,
@@ -145,7 +145,7 @@ def load_credentials(disk: Mapping[str, bytes], unlock: bytes) -> tuple[Credenti
         secret.new_swarm,
     )
     if not _keys_match_certificates(credentials):
-        raise StorageCorrupt(f"{IDENTITY_FILE}: a key is another certificate's")
+        raise StorageCorrupt("a key is another certificate's", IDENTITY_FILE)
     return credentials, b"" if file.secret.algorithm is Algorithm.NONE else unlock
 
 
@@ -171,7 +171,7 @@ def _decrypt_secret(encrypted: MaybeEncryptedRecord, unlock: bytes) -> _PrivateC
     try:
         return _secret_decoder.decode(plain)
     except (msgspec.DecodeError, ValueError) as error:
-        raise StorageCorrupt(f"{IDENTITY_FILE}: not a key: {error}") from None
+        raise StorageCorrupt(f"not a key: {error}", IDENTITY_FILE) from None
 
 
 def create_swarm(name: str, entropy: Entropy, now: Instant) -> Credentials:

@@ -17,8 +17,10 @@ as recorded.
 from enum import Enum
 
 from simswarm.swarm.agent.taskdb import TASKS_FILE
+from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.node.contacts import CONTACTS_FILE
 from simswarm.swarm.node.credentials import IDENTITY_FILE
+from simswarm.swarm.pki.verify import OutsideValidityPeriod, Untrusted
 from simswarm.swarm.wire.control import LocalNodeState
 
 
@@ -102,18 +104,17 @@ def get_local_node_state(idle: InactiveReason) -> LocalNodeState:
             return "inactive"
 
 
-def format_certificate_error(reason: str) -> str:
+def format_certificate_error(error: Untrusted) -> str:
     """Return the error of `docker info` for a certificate that isn't valid."""
-    is_late_or_early = reason.endswith(("has expired", "not valid yet"))
     x509 = "x509: certificate has expired or is not yet valid"
-    return _BAD_CERTIFICATE + (x509 if is_late_or_early else reason)
+    return _BAD_CERTIFICATE + (x509 if isinstance(error, OutsideValidityPeriod) else error.message)
 
 
-def format_corruption_error(reason: str) -> str:
-    """Return the `docker info` error for a corrupt file; `reason` starts with the file's name."""
-    if reason.startswith(IDENTITY_FILE):
-        return _BAD_CERTIFICATE + reason
-    if reason.startswith((TASKS_FILE, CONTACTS_FILE)):
-        return reason
-    wal = "irreparable WAL error: " if reason.startswith("wal/") else ""
-    return f"manager stopped: can't initialize raft node: {wal}{reason}"
+def format_corruption_error(damage: StorageCorrupt) -> str:
+    """Return the `docker info` error for a corrupt file."""
+    if damage.file == IDENTITY_FILE:
+        return _BAD_CERTIFICATE + damage.message
+    if damage.file in (TASKS_FILE, CONTACTS_FILE):
+        return damage.message
+    wal = "irreparable WAL error: " if damage.file.startswith("wal/") else ""
+    return f"manager stopped: can't initialize raft node: {wal}{damage.message}"

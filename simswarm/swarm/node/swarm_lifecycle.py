@@ -150,7 +150,7 @@ class SwarmLifecycle:
         """Enter the failed state because the disk is damaged. Call this instead of `boot`."""
         self.idle, self.error = (
             InactiveReason.FAILED,
-            refusals.format_corruption_error(damage.message),
+            refusals.format_corruption_error(damage),
         )
         self._out.observe("node.failed", message=damage.message)
 
@@ -179,7 +179,7 @@ class SwarmLifecycle:
         except Untrusted as error:
             self.idle, self.error = (
                 InactiveReason.FAILED,
-                refusals.format_certificate_error(error.message),
+                refusals.format_certificate_error(error),
             )
             self._out.observe("node.certificate", action="expired", message=error.message)
             return

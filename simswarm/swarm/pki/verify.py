@@ -39,6 +39,10 @@ class Untrusted(PermissionDenied):
     """Raised if a certificate chain doesn't prove an identity in this swarm."""
 
 
+class OutsideValidityPeriod(Untrusted):
+    """Raised if a certificate has expired, or is not valid yet."""
+
+
 class VerifiedSubject(Value, frozen=True):
     """The subject of a verified certificate chain, with the chain's validity period."""
 
@@ -63,9 +67,9 @@ def verify(chain: bytes, trust: bytes, now: Instant) -> VerifiedSubject:
     if isinstance(verified, str):
         raise Untrusted(verified)
     if now < verified.not_before:
-        raise Untrusted("the certificate is not valid yet")
+        raise OutsideValidityPeriod("the certificate is not valid yet")
     if now > verified.not_after:
-        raise Untrusted("the certificate has expired")
+        raise OutsideValidityPeriod("the certificate has expired")
     return verified
 
 

@@ -70,13 +70,13 @@ class DataKeyManager:
         """True once the keys are durable, so that log and snapshots can be written."""
         if file is None:
             if any(file.startswith(MEMBER_FILES) for file in disk):
-                raise StorageCorrupt(f"{KEYS_FILE}: the file is missing, and the log is there")
+                raise StorageCorrupt("the file is missing, and the log is there", KEYS_FILE)
             self._keys = new_data_keys(entropy, unlock)
             self._write_key_file(self._keys)
         else:
             recovered = recover(file, KEYS_FILE)
             if len(recovered.records) != 1 or recovered.torn_bytes:
-                raise StorageCorrupt(f"{KEYS_FILE}: the file is damaged")
+                raise StorageCorrupt("the file is damaged", KEYS_FILE)
             self._keys = decode_keys(recovered.records[0], unlock)
         self.encrypter = KeyEncrypter(self._keys.readable, entropy.fork("nonces"))
         self.rewrite_due = bool(self._keys.pending)

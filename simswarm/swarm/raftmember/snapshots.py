@@ -105,14 +105,14 @@ def read_snapshot(
     newest = names[-1]
     recovered = recover(disk[newest], newest)
     if recovered.torn_bytes or not recovered.records:
-        raise StorageCorrupt(f"{newest}: the snapshot is incomplete")
+        raise StorageCorrupt("the snapshot is incomplete", newest)
     return _decode_snapshot_file(newest, recovered.records, encrypter), tuple(names[:-1])
 
 
 def _decode_snapshot_file(name: str, records: Sequence[bytes], encrypter: Encrypter) -> Snapshot:
     digits = name.removeprefix(SNAPSHOT_DIRECTORY)
     if len(digits) != 16 or not (digits.isascii() and digits.isdigit()):
-        raise StorageCorrupt(f"{name}: not a snapshot")
+        raise StorageCorrupt("not a snapshot", name)
     index = int(digits)
     try:
         payloads = [
@@ -121,16 +121,16 @@ def _decode_snapshot_file(name: str, records: Sequence[bytes], encrypter: Encryp
         ]
         head = _decode_head(payloads[0])
     except StorageCorrupt as error:
-        raise StorageCorrupt(f"{name}: {error.message}") from None
+        raise StorageCorrupt(error.message, name) from None
     except DECODE_ERRORS as error:
-        raise StorageCorrupt(f"{name}: not a snapshot's header: {error}") from None
+        raise StorageCorrupt(f"not a snapshot's header: {error}", name) from None
     data = b"".join(payloads[1:])
     if head.format != FORMAT:
-        raise StorageCorrupt(f"{name}: unknown format version {head.format}")
+        raise StorageCorrupt(f"unknown format version {head.format}", name)
     if head.index != index:
-        raise StorageCorrupt(f"{name}: the file contains the snapshot at index {head.index}")
+        raise StorageCorrupt(f"the file contains the snapshot at index {head.index}", name)
     if (head.chunks, head.checksum) != (len(payloads) - 1, crc32(data)):
-        raise StorageCorrupt(f"{name}: the snapshot is incomplete")
+        raise StorageCorrupt("the snapshot is incomplete", name)
     return Snapshot(index, head.term, head.membership, data)
 
 

@@ -152,11 +152,11 @@ def read(disk: Mapping[str, bytes], encrypter: Encrypter = PLAIN, covered: Index
     needed.reverse()
     head = needed[0].head
     if head.next_index > covered + 1:
-        name = segment_file_name(head.number - 1)
-        problem = f"{name}: the segment is missing"
         if head.starts:
-            problem = f"the log begins at {head.next_index}, but there is no snapshot up to there"
-        raise StorageCorrupt(problem)
+            raise StorageCorrupt(
+                f"the log begins at {head.next_index}, but there is no snapshot up to there"
+            )
+        raise StorageCorrupt("the segment is missing", segment_file_name(head.number - 1))
     reader = _LogReader(head)
     for segment in needed:
         reader.read_segment(segment, encrypter)
@@ -167,7 +167,7 @@ def read(disk: Mapping[str, bytes], encrypter: Encrypter = PLAIN, covered: Index
 def _parse_segment_number(file: str) -> SegmentNumber:
     digits = file.removeprefix(LOG_DIRECTORY)
     if len(digits) != 16 or not (digits.isascii() and digits.isdigit()) or int(digits) == 0:
-        raise StorageCorrupt(f"{file}: not a segment of the log")
+        raise StorageCorrupt("not a segment of the log", file)
     return int(digits)
 
 
@@ -177,17 +177,17 @@ def _open_segment(
     name = segment_file_name(number)
     recovered = recover(disk[name], name)
     if not recovered.records:
-        raise StorageCorrupt(f"{name}: the segment has no header")
+        raise StorageCorrupt("the segment has no header", name)
     if recovered.torn_bytes and not last:
-        raise StorageCorrupt(f"{name}: the segment's end is damaged")
+        raise StorageCorrupt("the segment's end is damaged", name)
     try:
         head = _decode_head(_decrypt_segment_record(recovered.records[0], number, 0, encrypter))
     except (msgspec.DecodeError, ValueError) as error:
-        raise StorageCorrupt(f"{name}: not a segment's header: {error}") from None
+        raise StorageCorrupt(f"not a segment's header: {error}", name) from None
     if head.format != FORMAT:
-        raise StorageCorrupt(f"{name}: unknown format version {head.format}")
+        raise StorageCorrupt(f"unknown format version {head.format}", name)
     if head.number != number:
-        raise StorageCorrupt(f"{name}: the file contains segment {head.number}")
+        raise StorageCorrupt(f"the file contains segment {head.number}", name)
     return _Segment(head, recovered.records, recovered.torn_bytes)
 
 
@@ -198,7 +198,7 @@ def _decrypt_segment_record(
         return encrypter.decrypt(record, record_context(number, position))
     except StorageCorrupt as error:
         where = f"{segment_file_name(number)}, record {position + 1}"
-        raise StorageCorrupt(f"{where}: {error.message}") from None
+        raise StorageCorrupt(error.message, where) from None
 
 
 class _LogReader:
@@ -226,7 +226,7 @@ class _LogReader:
             self._next_index,
             self._hard,
         ):
-            raise StorageCorrupt(f"{self._name}: records are missing before this segment")
+            raise StorageCorrupt("records are missing before this segment", self._name)
         for at in range(1, len(segment.records)):
             batch = _decrypt_segment_record(segment.records[at], head.number, at, encrypter)
             self._chain = crc32(batch, self._chain)
@@ -236,7 +236,7 @@ class _LogReader:
         try:
             payloads = _decode_batch(batch)
         except (msgspec.DecodeError, ValueError) as error:
-            raise StorageCorrupt(f"{self._name}: not a batch of records: {error}") from None
+            raise StorageCorrupt(f"not a batch of records: {error}", self._name) from None
         self._payloads += map(bytes, payloads)
         for record in codec.decode_records(batch):
             if type(record) is Entry:
@@ -254,10 +254,10 @@ class _LogReader:
         lowest = self._first if self._starts else 1
         if not lowest <= index <= next_index:
             problem = f"entry {index} follows entry {next_index - 1}"
-            raise StorageCorrupt(f"{self._name}: {problem}")
+            raise StorageCorrupt(problem, self._name)
         if index <= committed:
             problem = f"entry {index} was committed, and written again"
-            raise StorageCorrupt(f"{self._name}: {problem}")
+            raise StorageCorrupt(problem, self._name)
         # The first remaining segment may replace entries of a deleted one.
         self._first = min(self._first, index)
         del self._entries[index - self._first :]
@@ -265,7 +265,7 @@ class _LogReader:
 
     def _set_hard_state(self, record: HardState) -> None:
         if self._hard is not None and record.term < self._hard.term:
-            raise StorageCorrupt(f"{self._name}: the term falls to {record.term}")
+            raise StorageCorrupt(f"the term falls to {record.term}", self._name)
         self._hard = record
 
     def build_stored_log(

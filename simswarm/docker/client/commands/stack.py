@@ -216,7 +216,8 @@ def _with_stack_validation(syntax: Syntax) -> Syntax:
     def make(parsed: ParsedArguments) -> Command:
         orchestrator = parsed.last("orchestrator") or "swarm"
         if orchestrator in ("kubernetes", "all"):
-            raise Unsupported(f"--orchestrator {orchestrator} of docker stack is not supported")
+            feature = f"--orchestrator {orchestrator} of docker stack"
+            raise Unsupported(f"{feature} is not supported", feature=feature)
         if orchestrator != "swarm":
             known = "please use either kubernetes, swarm or all"
             raise UsageError(f'specified orchestrator "{orchestrator}" is invalid, {known}')

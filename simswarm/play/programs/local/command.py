@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import NoReturn, TypeAlias
 
-from simswarm.docker.api.errors import NOT_SIMULATED, ApiError
+from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.client.command import Syntax
 from simswarm.docker.errors import FROM_DAEMON, format_template_error
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments, UsageError
@@ -63,8 +62,8 @@ def _refuse_outside_playground(parsed: ParsedArguments) -> NoReturn:
 
 
 def _convert_api_error(error: ApiError) -> CommandError:
-    if error.status == HTTPStatus.NOT_IMPLEMENTED:
-        return build_not_simulated_error(error.message.removeprefix(NOT_SIMULATED))
+    if isinstance(error, NotSimulatedError):
+        return build_not_simulated_error(f"{error.feature}.")
     return CommandError(FROM_DAEMON + error.message)
 
 

@@ -23,6 +23,7 @@ from simswarm.play.program import (
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient
 from simswarm.serve.daemons import LocalContainer
+from simswarm.serve.endpoints.container_dns import UnknownLookup
 from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.endpoints.containers import find_running_container
 from simswarm.serve.exec_shell import ExecShell
@@ -62,7 +63,7 @@ class ContainerConsole:
             except StopIteration as end:
                 return int(end.value)
             except UnknownCommand as unknown:
-                raise build_unknown_program_error(str(unknown)) from None
+                raise build_unknown_program_error(unknown) from None
             if isinstance(step, Output):
                 write = invocation.write_error if step.is_error else invocation.write
                 await write(step.data.decode(errors="surrogateescape"))
@@ -109,9 +110,10 @@ def read_variables(invocation: Invocation, parsed: ParsedArguments) -> tuple[str
     return tuple(entry for entry in entries if "=" in entry)
 
 
-def build_unknown_program_error(command: str) -> CommandError:
+def build_unknown_program_error(unknown: UnknownCommand) -> CommandError:
     """Return the error for a program or shell syntax that containers don't simulate."""
-    if command.startswith("a lookup of "):
+    command = str(unknown)
+    if isinstance(unknown, UnknownLookup):
         return build_not_simulated_error(command)
     if _FILE_COMMAND.fullmatch(command):
         return build_not_simulated_error(
