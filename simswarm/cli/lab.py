@@ -202,6 +202,7 @@ def hunt(
         simswarm lab hunt my_raft.py:Node --members 5 --cpu 60s
     """
     from simswarm import lab
+    from simswarm.lab.arguments import LabError
     from simswarm.swarm.base.errors import InvalidSpec
 
     _restart_with_fixed_hash_seed()
@@ -239,7 +240,8 @@ def hunt(
             )
             tests = [finding.as_test(name) for finding in report.findings]
     except InvalidSpec as error:
-        raise InvalidUsage(_reword_for_command_line(error.message)) from error
+        message = error.for_command_line if isinstance(error, LabError) else error.message
+        raise InvalidUsage(message) from error
     except KeyboardInterrupt as interrupt:
         for note in getattr(interrupt, "__notes__", ()):
             warn(*note.splitlines())
@@ -259,13 +261,6 @@ def _refuse_file_with_node_classes(file: str) -> None:
             f"without :CLASS, {file} would run as a Maelstrom program, but it defines node "
             f"classes ({', '.join(classes)}); did you mean {file}:{classes[0]}?"
         )
-
-
-def _reword_for_command_line(message: str) -> str:
-    """Replace the Python arguments in one of the lab's error messages with their options."""
-    message = message.replace("from ops, and set repeat=False", "from --ops, and pass --no-repeat")
-    message = message.replace("lab: max_election_timeout ", "--max-election-timeout ")
-    return message.removeprefix("lab: ")
 
 
 def _restart_with_fixed_hash_seed() -> None:

@@ -17,6 +17,7 @@ from random import Random
 from simswarm.hunt.raft.kv_state_machine import Done, Redirect, frame_to_entry_data
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.violations import InvariantViolated
+from simswarm.lab.arguments import LabError
 from simswarm.lab.hosting import NotSimulated
 from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import (
@@ -205,7 +206,7 @@ class Adapter:
             self._out.reply(effect.id, Done(effect.output))
 
     def _build_usage_error(self, rule: str, found: object) -> InvalidSpec:
-        return InvalidSpec(f"lab: {self.name}: {rule}, not {found!r:.200}")
+        return LabError(f"{self.name}: {rule}, not {found!r:.200}")
 
 
 class NodeBooter:

@@ -9,10 +9,25 @@ from typing import Any
 from simswarm.swarm.base.errors import InvalidSpec
 
 
+class LabError(InvalidSpec):
+    """An error in what was passed to the lab. In a traceback, its message starts with `lab:`.
+
+    Attributes:
+        for_command_line: The message, with options in place of Python arguments.
+    """
+
+    def __init__(self, message: str, *, for_command_line: str = "") -> None:
+        super().__init__(message)
+        self.for_command_line = for_command_line or message
+
+    def __str__(self) -> str:
+        return f"lab: {self.message}"
+
+
 def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:
     """Raise `InvalidSpec` if the argument `name` is not a `kind`, which `expected` describes."""
     if not isinstance(value, kind):
-        raise InvalidSpec(f"lab: {name} must be {expected}, not {value!r:.200}")
+        raise LabError(f"{name} must be {expected}, not {value!r:.200}")
 
 
 def parse_cluster_sizes(name: str, sizes: object) -> list[int]:
@@ -23,7 +38,7 @@ def parse_cluster_sizes(name: str, sizes: object) -> list[int]:
     """
     listed: list[Any] = list(sizes) if isinstance(sizes, Iterable) else [sizes]
     if not all(isinstance(size, int) for size in listed):
-        raise InvalidSpec(f"lab: {name} must be a number or a list of numbers, not {sizes!r:.200}")
+        raise LabError(f"{name} must be a number or a list of numbers, not {sizes!r:.200}")
     if any(size < 1 for size in listed):
-        raise InvalidSpec(f"lab: a cluster needs at least one member, found {name}={sizes!r}")
+        raise LabError(f"a cluster needs at least one member, found {name}={sizes!r}")
     return listed

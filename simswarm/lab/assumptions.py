@@ -24,8 +24,7 @@ from simswarm.hunt.raft.plan import (
     PowerLoss,
     Replay,
 )
-from simswarm.lab.arguments import require_type
-from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.lab.arguments import LabError, require_type
 from simswarm.swarm.base.values import replace
 
 Network = Literal["tcp", "datagrams"]
@@ -49,7 +48,7 @@ def require_choice(name: str, value: object, choices: Sequence[str]) -> None:
         hint = (
             did_you_mean(str(value), choices) or f"expected one of {', '.join(map(repr, choices))}"
         )
-        raise InvalidSpec(f"lab: {name} can't be {value!r}; {hint}")
+        raise LabError(f"{name} can't be {value!r}; {hint}")
 
 
 @dataclass(frozen=True)
@@ -146,18 +145,16 @@ class Clients:
         require_type("repeat", self.repeat, bool | None, "True, False or None")
         if self.ops is not None:
             if isinstance(self.ops, str) or not isinstance(self.ops, Collection):
-                raise InvalidSpec(
-                    f"lab: ops must be a list such as ('read', 'write'), not {self.ops!r}"
-                )
+                raise LabError(f"ops must be a list such as ('read', 'write'), not {self.ops!r}")
             for op in self.ops:
                 require_choice("an operation", op, OPS)
             if READ not in self.ops or not (WRITE in self.ops or APPEND in self.ops):
-                raise InvalidSpec(
-                    "lab: ops must include read, and write or append; otherwise nothing is checked"
+                raise LabError(
+                    "ops must include read, and write or append; otherwise nothing is checked"
                 )
         if self.commands is not None and self.commands not in range(1, MAX_COMMANDS + 1):
-            raise InvalidSpec(
-                f"lab: commands must be between 1 and {MAX_COMMANDS:,}, not {self.commands!r}"
+            raise LabError(
+                f"commands must be between 1 and {MAX_COMMANDS:,}, not {self.commands!r}"
             )
 
     def __str__(self) -> str:
@@ -185,6 +182,6 @@ def with_defaults(settings: SettingsT | None, defaults: SettingsT) -> SettingsT:
     if settings is None:
         return defaults
     if type(settings) is not type(defaults):
-        raise InvalidSpec(f"lab: expected lab.{type(defaults).__name__}(…), found {settings!r}")
+        raise LabError(f"expected lab.{type(defaults).__name__}(…), found {settings!r}")
     chosen = {name: value for name, value in vars(settings).items() if value is not None}
     return dataclasses.replace(defaults, **chosen)

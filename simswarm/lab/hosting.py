@@ -7,16 +7,16 @@ from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from simswarm.hunt.raft.plan import Plan
+from simswarm.lab.arguments import LabError
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
 
 MAX_ELECTION_TIMEOUT = 400
 """The default upper bound of a node's election timeout, in milliseconds."""
 
 
-class NotSimulated(InvalidSpec):
+class NotSimulated(LabError):
     """The error raised when a program uses a feature that the lab doesn't simulate, such as TLS."""
 
 

@@ -35,11 +35,11 @@ from simswarm.hunt.raft.plan import (
     Slow,
     raft_id,
 )
+from simswarm.lab.arguments import LabError
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
 from simswarm.lab.sequences import SEQUENCES, SINGLE_MEMBER_SEQUENCES
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 
 MIXED_PLANS = 4
@@ -151,7 +151,7 @@ def fit(plan: Plan, options: PlanOptions) -> Plan:
     lowest, highest = TIMEOUT_RANGE
     if not lowest <= options.max_election_timeout <= highest:
         rule = f"the maximum election timeout must be between {lowest} and {highest:,} ms"
-        raise InvalidSpec(f"lab: {rule}, found {options.max_election_timeout}")
+        raise LabError(f"{rule}, found {options.max_election_timeout}")
     known = tuple(f"m{number}" for number in range(1, members + 1))
     others = {name: known[raft_id(name) % members] for name in plan.machines[members:]}
     scale = options.max_election_timeout, plan.max_election_timeout
@@ -247,10 +247,10 @@ def read_plan(source: str | Path) -> Plan:
     plan = read(dedent(source) if isinstance(source, str) else source).plan
     for fault in plan.faults:
         if not isinstance(fault, FAULTS):
-            raise InvalidSpec(f"lab: only simswarm's own Raft supports {format_fault(fault, plan)}")
+            raise LabError(f"only simswarm's own Raft supports {format_fault(fault, plan)}")
         if alternative := _suggest_untyped_fault(fault):
-            raise InvalidSpec(
-                f"lab: {format_fault(fault, plan)} would have no effect, because the lab can't "
+            raise LabError(
+                f"{format_fault(fault, plan)} would have no effect, because the lab can't "
                 f"recognize the types of your node's messages; use `{alternative}` instead"
             )
     return plan

@@ -21,10 +21,9 @@ import msgspec
 
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab import jsonlines
-from simswarm.lab.arguments import require_type
+from simswarm.lab.arguments import LabError, require_type
 from simswarm.lab.child import LIMITS, ChildProcess
 from simswarm.lab.vocabulary import Effect, Input, Setup, View
-from simswarm.swarm.base.errors import InvalidSpec
 
 MAX_OUTPUT = 128 << 20
 """The approximate memory limit for a member's replies between two boots, in bytes."""
@@ -53,10 +52,10 @@ def program(command: str | os.PathLike[str], *arguments: str | os.PathLike[str])
         require_type("each word of a command", word, str | os.PathLike, "a string or a path")
     words = [os.fspath(word) for word in (command, *arguments)]
     if os.name != "posix":
-        raise InvalidSpec("lab: external programs require Linux or macOS; on Windows, use WSL")
+        raise LabError("external programs require Linux or macOS; on Windows, use WSL")
     if shutil.which(words[0]) is None:
         hint = "pass each argument separately, as in lab.program('node', 'raft.js')"
-        raise InvalidSpec(f"lab: {words[0]!r} is not an executable file; {hint}")
+        raise LabError(f"{words[0]!r} is not an executable file; {hint}")
     env = os.environ | {"PYTHONHASHSEED": "0"}  # or each process of Python orders sets differently
     return Program(words, f"lab.program({', '.join(map(repr, words))})", env)
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from simswarm.hunt.raft.kv_state_machine import APPEND, OPS
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNCHECKED, UNKNOWN, VIOLATED, Outcome
+from simswarm.lab.arguments import LabError
 from simswarm.lab.finding import Finding
 from simswarm.lab.planning import PlanOptions
 from simswarm.lab.run import (
@@ -24,7 +25,6 @@ from simswarm.lab.run import (
 )
 from simswarm.lab.tracebacks import classify_exception
 from simswarm.report.viewer import Page
-from simswarm.swarm.base.errors import InvalidSpec
 
 MAX_EXCEPTIONS = 5
 """The maximum number of distinct exceptions that a report lists."""
@@ -238,9 +238,7 @@ class Report:
 
     def _require_first_finding(self, wanted: str) -> Finding:
         if not self.findings:
-            raise InvalidSpec(
-                f"lab: no violation was found in {self.runs} runs, so there is no {wanted}"
-            )
+            raise LabError(f"no violation was found in {self.runs} runs, so there is no {wanted}")
         return self.findings[0]
 
     def view(self) -> Page:

@@ -44,7 +44,7 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.adapter import NO_EXCEPTION, NodeBooter
-from simswarm.lab.arguments import require_type
+from simswarm.lab.arguments import LabError, require_type
 from simswarm.lab.assumptions import require_choice
 from simswarm.lab.clients import LabClients
 from simswarm.lab.hangs import HANGS, detect_hangs
@@ -56,7 +56,6 @@ from simswarm.lab.view_checks import ENDLESS, LabInspector, ViewChecker
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
 from simswarm.runner.premises import MAY_FAIL_HINT
 from simswarm.swarm.base.entropy import Entropy, parse_seed
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import Member, NodeConfig
@@ -119,7 +118,7 @@ def build_node_under_test(
         require_type("node", node, HostedProgram, expected)
     require_type("ignore", ignore, Iterable, "a list of names of invariants")
     if promises not in get_args(Promises):
-        raise InvalidSpec(f"lab: promises must be 'all' or 'safety', not {promises!r}")
+        raise LabError(f"promises must be 'all' or 'safety', not {promises!r}")
     names = (ignore,) if isinstance(ignore, str) else tuple(ignore)
     for name in names:
         require_choice("an ignored invariant", name, INVARIANTS)

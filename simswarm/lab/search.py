@@ -26,7 +26,7 @@ from simswarm.hunt.raft.run import PASSED, UNCHECKED, Outcome
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.shrinker import BUDGET
 from simswarm.lab.adapter import NO_EXCEPTION
-from simswarm.lab.arguments import parse_cluster_sizes, require_type
+from simswarm.lab.arguments import LabError, parse_cluster_sizes, require_type
 from simswarm.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.lab.finding import OUT_OF_TIME, Finding
 from simswarm.lab.hangs import HANGS
@@ -45,7 +45,6 @@ from simswarm.lab.tracebacks import classify_exception
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.swarm.base.entropy import Entropy, parse_seed
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, parse_duration
 from simswarm.swarm.base.values import replace
 
@@ -162,7 +161,7 @@ def hunt(
     """
     sizes = parse_cluster_sizes("members", members)
     if not sizes:
-        raise InvalidSpec(f"lab: a cluster needs at least one member, found members={members!r}")
+        raise LabError(f"a cluster needs at least one member, found members={members!r}")
     _check_hunt_controls(budget, step_budget, progress)
     options = _build_plan_options(node, max_election_timeout, assumes, clients)
     options = options._replace(members=max(sizes), profile=profile, stable_leader=stable_leader)
@@ -182,7 +181,7 @@ def hunt(
             interrupt.add_note(f"seed {finding.seed} has already failed with: {finding.kind}")
         raise
     if not report.runs and not report.is_out_of_time:
-        raise InvalidSpec(f"lab: a hunt needs at least one seed, found seeds={seeds!r}")
+        raise LabError(f"a hunt needs at least one seed, found seeds={seeds!r}")
     return report
 
 
@@ -191,7 +190,7 @@ def _check_hunt_controls(budget: object, step_budget: object, progress: object) 
     require_type("budget", budget, int, "a number of runs")
     require_type("step_budget", step_budget, int | None, "a number of steps, or None")
     if progress is not None and not callable(progress):
-        raise InvalidSpec(f"lab: progress must be a function or None, not {progress!r:.200}")
+        raise LabError(f"progress must be a function or None, not {progress!r:.200}")
 
 
 def _shrink_findings(
@@ -228,7 +227,7 @@ def _keep_findings_if_not_simulated(report: Report) -> Iterator[None]:
     except NotSimulated as refusal:
         if not report.findings:
             raise
-        report.not_simulated = refusal.message.removeprefix("lab: ")
+        report.not_simulated = refusal.message
 
 
 def _parse_seeds(seeds: object) -> Iterable[int]:
@@ -265,7 +264,8 @@ def _parse_duration_argument(name: str, value: float | str, unit: Duration) -> D
         duration = parse_duration(value) if isinstance(value, str) else round(value * unit)
         if duration > 0:
             return duration
-    raise InvalidSpec(f"lab: {name} must be a duration such as '1500ms' or '2m', not {value!r}")
+    rule = f"must be a duration such as '1500ms' or '2m', not {value!r}"
+    raise LabError(f"{name} {rule}", for_command_line=f"--{name.replace('_', '-')} {rule}")
 
 
 class _SeedSearch:
@@ -438,9 +438,7 @@ def shrink(
     require_type("budget", budget, int, "a number of runs")
     sizes = parse_cluster_sizes("sizes", sizes)
     if not outcome.violated:
-        raise InvalidSpec(
-            "lab: only a failing plan can be shrunk, but this outcome has no violation"
-        )
+        raise LabError("only a failing plan can be shrunk, but this outcome has no violation")
     subject = build_node_under_test(node, promises, ignore)
     finding = Finding(subject, _get_failure_kind(outcome), plan, plan, outcome)
     assumes = with_defaults(assumes, get_defaults(node).assumes)

@@ -23,10 +23,10 @@ from simswarm.hunt.raft.member_inspector import MemberInspector
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.hunt.raft.watchdog import MAX_PENDING
 from simswarm.lab.adapter import Adapter
+from simswarm.lab.arguments import LabError
 from simswarm.lab.hosting import Group
 from simswarm.lab.vocabulary import View
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, WriteMode
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
@@ -252,7 +252,7 @@ def _make_hashable(name: str, entry: object) -> tuple[int, object]:
             return term, content
         case _:
             rule = "the log of a view must contain pairs of term and content"
-            raise InvalidSpec(f"lab: {name}: {rule}, not {entry!r:.200}")
+            raise LabError(f"{name}: {rule}, not {entry!r:.200}")
 
 
 class LabInspector(MemberInspector):

@@ -65,7 +65,7 @@ def find_shared_code(adapter: type, extensions: tuple[str, ...]) -> SharedCode:
         )
         if isinstance(loader, ExtensionFileLoader):
             raise NotSimulated(
-                f"lab: the C extension {name} isn't simulated; {_format_extension_hint(name)}"
+                f"the C extension {name} isn't simulated; {_format_extension_hint(name)}"
             )
     modules = [
         module

@@ -245,7 +245,7 @@ class Machine:
             self.scheduler.current()  # ends this thread if the run is over
             message = describe_exception(error)
             if isinstance(error, ModuleNotFoundError):
-                self.scheduler.abort(NotSimulated(f"lab: the program can't start: {message}"))
+                self.scheduler.abort(NotSimulated(f"the program can't start: {message}"))
         else:
             self.scheduler.wait(never)
         self.fail(NO_EXCEPTION, message)

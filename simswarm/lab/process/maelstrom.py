@@ -27,7 +27,7 @@ from simswarm.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.register_commands import Command
 from simswarm.lab.adapter import NO_EXCEPTION
-from simswarm.lab.arguments import require_type
+from simswarm.lab.arguments import LabError, require_type
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import Defaults
 from simswarm.lab.messages import describe_message
@@ -36,7 +36,6 @@ from simswarm.lab.process.imports import find_shared_code
 from simswarm.lab.process.machine import Machine
 from simswarm.lab.process.network import Datagram, Repeats
 from simswarm.lab.vocabulary import NotLeader, Request, Response
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
 
 KEY_DOES_NOT_EXIST, PRECONDITION_FAILED = 20, 22
@@ -71,9 +70,7 @@ def maelstrom(
         require_type("each word of a command", word, str | os.PathLike, "a string or a path")
     require_type("extensions", extensions, list | tuple | set, "a list of package names")
     if not Path(script).is_file():
-        raise InvalidSpec(
-            f"lab: {os.fspath(script)!r} is not a file; expected the path of a Python script"
-        )
+        raise LabError(f"{os.fspath(script)!r} is not a file; expected the path of a Python script")
     return Maelstrom(os.path.abspath(script), arguments, tuple(extensions))
 
 
@@ -102,9 +99,10 @@ class Maelstrom:
     def lab_group(self, world: World, plan: Plan) -> MachineGroup:
         """Create the simulated machines for one test run. This method is internal to simswarm."""
         if APPEND in plan.ops or plan.retry:
-            raise InvalidSpec(
-                "lab: Maelstrom's lin-kv workload supports neither appends nor retries; "
-                "remove 'append' from ops, and set repeat=False"
+            problem = "Maelstrom's lin-kv workload supports neither appends nor retries"
+            raise LabError(
+                f"{problem}; remove 'append' from ops, and set repeat=False",
+                for_command_line=f"{problem}; remove 'append' from --ops, and pass --no-repeat",
             )
         repeats: Repeats = "reordered" if plan.transport == "datagram" else "none"
         shared = find_shared_code(object, self.extensions)

@@ -15,6 +15,7 @@ import msgspec
 from simswarm.hunt.raft.kv_state_machine import CAS, READ, WRITE
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.register_commands import Command
+from simswarm.lab.arguments import LabError
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.hosting import Defaults
 from simswarm.lab.messages import describe_packet
@@ -25,7 +26,6 @@ from simswarm.lab.process.machine import Machine
 from simswarm.lab.process.network import Repeats, get_member_address
 from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import NotLeader, Request, Response, View
-from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
 
 
@@ -128,7 +128,7 @@ class Process:
             InvalidSpec: The subclass doesn't override `serve`.
         """
         if cls.serve is Process.serve:
-            raise InvalidSpec(f"lab: {cls.__name__} needs a method serve(self, command)")
+            raise LabError(f"{cls.__name__} needs a method serve(self, command)")
 
         def create(machine: Machine) -> Process:
             adapter = cls.__new__(cls)

@@ -248,7 +248,7 @@ class Scheduler:
         """Abort the test run with `NotSimulated` because a feature is unsupported."""
         places = describe_callers()
         advice = f"; {hint}" if hint else ""
-        self.abort(NotSimulated(f"lab: {feature} isn't simulated{places}{advice}"))
+        self.abort(NotSimulated(f"{feature} isn't simulated{places}{advice}"))
 
     def _suspend_thread(self, is_ready: Callable[[], object], deadline: float) -> None:
         if self.is_inspecting:
