@@ -19,7 +19,7 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.lab.arguments import LabError
 from simswarm.lab.hosting import NotSimulated
-from simswarm.lab.tracebacks import describe_exception
+from simswarm.lab.tracebacks import classify_exception, describe_exception
 from simswarm.lab.vocabulary import (
     Effect,
     Input,
@@ -237,5 +237,6 @@ class NodeBooter:
 def exception_to_violation(member: str, error: BaseException) -> InvariantViolated:
     """Convert an exception raised by a node's code into an invariant violation."""
     if isinstance(error, InvariantViolated):
-        return InvariantViolated(error.invariant, f"{member}: {error.message}")
-    return InvariantViolated(NO_EXCEPTION, f"{member}: {describe_exception(error)}")
+        return InvariantViolated(error.invariant, f"{member}: {error.message}", cause=error.cause)
+    message = f"{member}: {describe_exception(error)}"
+    return InvariantViolated(NO_EXCEPTION, message, cause=classify_exception(error))

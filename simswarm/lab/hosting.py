@@ -38,7 +38,7 @@ class HostedNode(Node, Protocol):
 class Group(Protocol):
     """The interface of the simulated machines that host a program's members during one run."""
 
-    exceptions: Counter[str]
+    exceptions: Counter[tuple[str, str]]
     """Counts of the exceptions that were logged or terminated a thread or task, newest last."""
     shared_packages: tuple[str, ...]
     """The program's packages that all members share instead of importing their own copies."""

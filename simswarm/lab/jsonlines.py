@@ -88,6 +88,8 @@ class ReplyItem(Struct, forbid_unknown_fields=True, omit_defaults=True):
     durable: bool = False
     view: ViewUpdate | None = None
     error: str | None = None
+    cause: str = ""
+    """The kind of `error`. Only the grader's host of a submission sets it."""
 
 
 decode_prompt = msgspec.json.Decoder(NodeRequest).decode

@@ -12,6 +12,7 @@ The protocol is defined in `jsonlines.py`, and time and memory limits are enforc
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import weakref
 from collections.abc import Mapping, Sequence
@@ -133,11 +134,11 @@ class ProgramNode:
             self._process.close()  # its next line might belong to this input
             raise
         if error is not None:
-            raise InvariantViolated("no exception", error[:1000])
+            raise error
         return effects
 
-    def _parse_reply(self, reply: bytes) -> tuple[list[Effect], str | None]:
-        """Apply a reply's view updates, and return its effects and its error message, if any."""
+    def _parse_reply(self, reply: bytes) -> tuple[list[Effect], InvariantViolated | None]:
+        """Apply a reply's view updates, and return its effects and its error, if any."""
         effects = []
         self._output_bytes += len(reply)
         try:
@@ -149,7 +150,10 @@ class ProgramNode:
                     )
                     raise InvariantViolated(LIMITS, message)
                 if item.error is not None:
-                    return [], item.error
+                    message = item.error[:1000]
+                    # Most languages start the description of an exception with its type.
+                    cause = item.cause[:1000] or re.split(r":| \(", message)[0]
+                    return [], InvariantViolated("no exception", message, cause=cause)
                 if item.view is not None:
                     self._apply_view_update(item.view)
                 else:

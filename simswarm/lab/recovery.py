@@ -41,7 +41,7 @@ class LabRecovery:
         self, clients: LabClients, views: ViewChecker, core: tuple[str, ...], group: Group | None
     ) -> None:
         self._failed_requests = group.failed_requests if group else {}
-        self._exceptions: Reversible[str] = group.exceptions if group else ()
+        self._exceptions: Reversible[tuple[str, str]] = group.exceptions if group else ()
         self._clients, self._views, self._core = clients, views, core
         self._world, plan = clients.world, clients.plan
         self._entropy = Entropy(plan.seed, "/recovery")
@@ -123,7 +123,7 @@ class LabRecovery:
         for name, failure in sorted(failures.items()):
             members.setdefault(failure, []).append(name)
         parts += [f"{', '.join(names)} {failure}" for failure, names in members.items()]
-        exception = next(reversed(self._exceptions), "")[:300]
+        exception = next((text[:300] for _, text in reversed(self._exceptions)), "")
         if exception and not any(exception in failure for failure in members):
             parts.append(f"the program's last exception was {exception}")
         return "; ".join(parts)

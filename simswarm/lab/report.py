@@ -23,7 +23,6 @@ from simswarm.lab.run import (
     RULES_OF_VIEWS,
     NodeUnderTest,
 )
-from simswarm.lab.tracebacks import classify_exception
 from simswarm.report.viewer import Page
 
 MAX_EXCEPTIONS = 5
@@ -48,7 +47,7 @@ class Report:
     """Number of elections, operations and faults of each kind in all runs."""
     findings: list[Finding] = field(default_factory=list)
     """One finding per kind of violation. Without `keep_going`, there is at most one."""
-    exceptions: Counter[str] = field(default_factory=Counter)
+    exceptions: Counter[tuple[str, str]] = field(default_factory=Counter)
     """Exceptions that a program has logged, or that have ended one of its threads or tasks."""
     shared_packages: tuple[str, ...] = ()
     """The program's packages that all members shared instead of importing their own copies."""
@@ -202,8 +201,8 @@ class Report:
             yield "    this state survives crashes and can hide data loss; create it in main()"
         counts: Counter[str] = Counter()
         examples: dict[str, str] = {}
-        for text, count in self.exceptions.most_common():
-            counts[examples.setdefault(classify_exception(text), text)] += count
+        for (cause, text), count in self.exceptions.most_common():
+            counts[examples.setdefault(cause, text)] += count
         if counts:
             yield f"  the program continued after {counts.total():,} exceptions, most often:"
         for text, count in counts.most_common(MAX_EXCEPTIONS):

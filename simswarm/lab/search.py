@@ -25,7 +25,6 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import PASSED, UNCHECKED, Outcome
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.shrinker import BUDGET
-from simswarm.lab.adapter import NO_EXCEPTION
 from simswarm.lab.arguments import LabError, parse_cluster_sizes, require_type
 from simswarm.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.lab.finding import OUT_OF_TIME, Finding
@@ -41,7 +40,6 @@ from simswarm.lab.planning import (
 from simswarm.lab.recorder import MAX_STEPS, record
 from simswarm.lab.report import Report
 from simswarm.lab.run import NodeUnderTest, Promises, build_node_under_test, require_plan
-from simswarm.lab.tracebacks import classify_exception
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.swarm.base.entropy import Entropy, parse_seed
@@ -351,9 +349,7 @@ class _SeedSearch:
 
 
 def _get_failure_kind(outcome: Outcome) -> str:
-    if outcome.invariant == NO_EXCEPTION:
-        return f"{NO_EXCEPTION}: {classify_exception(outcome.message.partition(': ')[2])}"
-    return outcome.invariant
+    return f"{outcome.invariant}: {outcome.cause}" if outcome.cause else outcome.invariant
 
 
 def _classify_failure(runner: _PlanRunner, plan: Plan, outcome: Outcome) -> Finding:

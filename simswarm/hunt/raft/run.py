@@ -101,8 +101,10 @@ class Outcome:
     checkpoints: tuple[Checkpoint, ...] = ()
     recorded_steps: tuple[StepRecord, ...] = ()
     """Descriptions of the steps that were requested."""
-    exceptions: dict[str, int] = field(default_factory=dict)
-    """The non-fatal exceptions that a lab program raised, with their counts."""
+    cause: str = ""
+    """What distinguishes the violation from others of its invariant, such as an exception."""
+    exceptions: dict[tuple[str, str], int] = field(default_factory=dict)
+    """The counts of a lab program's non-fatal exceptions, by cause and description."""
     shared_packages: tuple[str, ...] = ()
     """The packages of a lab program of which all members shared one copy."""
     suspect_variables: frozenset[str] = field(default=frozenset(), compare=False)
@@ -189,6 +191,7 @@ class Trial:
             counters=self.collect_counters(),
             records=tuple(world.trace) if keep_trace else (),
             wrong_response=violation.wrong_response,
+            cause=violation.cause,
             missed_faults=missed,
         )
 

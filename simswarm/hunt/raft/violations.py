@@ -15,12 +15,18 @@ class InvariantViolated(Exception):
     """Raised to end a fuzzing run when an invariant is violated."""
 
     def __init__(
-        self, invariant: str, message: str, wrong_response: Operation | None = None
+        self,
+        invariant: str,
+        message: str,
+        wrong_response: Operation | None = None,
+        *,
+        cause: str = "",
     ) -> None:
         super().__init__(f"{invariant}: {message}")
         self.invariant = invariant
         self.message = message
         self.wrong_response = wrong_response
+        self.cause = cause
 
 
 class Checks:

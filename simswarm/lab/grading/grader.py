@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.files.userfiles import OptionalOutput, remove_file
-from simswarm.lab.grading.host import IMPORT_RULE, MISSING_CLASS
+from simswarm.lab.grading.host import BAD_IMPORT, IMPORT_RULE, MISSING_CLASS, NO_CLASS
 from simswarm.lab.grading.stages import Stage
 from simswarm.lab.report import Report
 from simswarm.lab.search import hunt
@@ -38,9 +38,9 @@ class Grade:
     def failure(self) -> str:
         """The reason why the stage failed, or an empty string if it passed."""
         report, stage = self.report, self.stage
-        if report.findings and IMPORT_RULE in report.findings[0].outcome.message:
+        if report.findings and report.findings[0].outcome.cause == BAD_IMPORT:
             return f"an import failed: {IMPORT_RULE}"
-        if report.findings and MISSING_CLASS in report.findings[0].outcome.message:
+        if report.findings and report.findings[0].outcome.cause == NO_CLASS:
             return f"{MISSING_CLASS}; check the spelling of its name"
         if report.findings:
             return f"violated: {report.invariant}"

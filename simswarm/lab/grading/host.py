@@ -27,7 +27,7 @@ from simswarm.lab.jsonlines import (
     effect_to_item,
     parse_input,
 )
-from simswarm.lab.tracebacks import describe_exception
+from simswarm.lab.tracebacks import classify_exception, describe_exception
 from simswarm.lab.vocabulary import Node, Setup, View
 
 IMPORT_RULE = (
@@ -36,6 +36,12 @@ IMPORT_RULE = (
     "aren't available in grading"
 )
 MISSING_CLASS = "the submission doesn't define the class to be graded"
+BAD_IMPORT, NO_CLASS = "missing module", "missing class"
+"""The causes of the errors for which the grader gives advice."""
+
+
+class _MissingClassError(Exception):
+    pass
 
 
 class Member:
@@ -84,8 +90,16 @@ def _load_node_class(file: Path, name: str) -> Any:
 
 def _find_class(module: ModuleType, name: str) -> Any:
     if not hasattr(module, name):
-        raise AttributeError(f"{MISSING_CLASS}, '{name}'")
+        raise _MissingClassError(f"AttributeError: {MISSING_CLASS}, '{name}'")
     return getattr(module, name)
+
+
+def _build_error_item(error: BaseException) -> ReplyItem:
+    if isinstance(error, _MissingClassError):
+        return ReplyItem(error=str(error), cause=NO_CLASS)
+    if isinstance(error, ModuleNotFoundError):
+        return ReplyItem(error=f"{describe_exception(error)}; {IMPORT_RULE}", cause=BAD_IMPORT)
+    return ReplyItem(error=describe_exception(error), cause=classify_exception(error))
 
 
 def serve(file: Path, name: str) -> None:
@@ -99,10 +113,8 @@ def serve(file: Path, name: str) -> None:
                 if prompt.boot:
                     member = Member(_load_node_class(file, name), prompt)
                 reply = b"[]" if prompt.boot else encode(member.step(prompt))
-            except ModuleNotFoundError as error:
-                reply = encode([ReplyItem(error=f"{describe_exception(error)}; {IMPORT_RULE}")])
             except (Exception, SystemExit) as error:
-                reply = encode([ReplyItem(error=describe_exception(error))])
+                reply = encode([_build_error_item(error)])
             replies.write(reply + b"\n")
             replies.flush()
 

@@ -46,7 +46,7 @@ class MachineGroup:
         shared: SharedCode,
         repeats: Repeats,
     ) -> None:
-        self.exceptions: Counter[str] = Counter()
+        self.exceptions: Counter[tuple[str, str]] = Counter()
         self.failed_requests: dict[str, str] = {}
         self.shared_packages = shared.imported_early
         self._world, self._load, self._shared, self._repeats = world, load, shared, repeats

@@ -45,7 +45,7 @@ from simswarm.lab.process.variables import (
     build_process_variables,
     is_enabled_for,
 )
-from simswarm.lab.tracebacks import describe_callers, describe_exception
+from simswarm.lab.tracebacks import classify_exception, describe_callers, describe_exception, locate
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.lab.vocabulary import (
     Effect,
@@ -88,7 +88,7 @@ class RunContext:
 
     seam: StdlibPatcher
     shared: SharedCode
-    exceptions: Counter[str]
+    exceptions: Counter[tuple[str, str]]
     failed_requests: dict[str, str]
     read_clocks: Callable[[], Now]
     is_refusing: Callable[[str], bool]
@@ -206,9 +206,9 @@ class Machine:
         """Collect garbage inside the simulation, so that finalizers can't touch real resources."""
         self._call_with_simulated_stdlib(real_collect, 0)
 
-    def fail(self, invariant: str, message: str) -> NoReturn:
+    def fail(self, invariant: str, message: str, cause: str = "") -> NoReturn:
         """Abort the test run, and report a violation of the given invariant."""
-        self.scheduler.abort(InvariantViolated(invariant, message))
+        self.scheduler.abort(InvariantViolated(invariant, message, cause=cause))
 
     def record_failed_request(self, description: str) -> None:
         """Record why a client request failed, for the error message if the cluster stalls."""
@@ -243,12 +243,12 @@ class Machine:
             self._program.main()
         except BaseException as error:
             self.scheduler.current()  # ends this thread if the run is over
-            message = describe_exception(error)
+            message, cause = describe_exception(error), classify_exception(error)
             if isinstance(error, ModuleNotFoundError):
                 self.scheduler.abort(NotSimulated(f"the program can't start: {message}"))
         else:
             self.scheduler.wait(never)
-        self.fail(NO_EXCEPTION, message)
+        self.fail(NO_EXCEPTION, message, cause)
 
     def _send_packet(self, packet: Send) -> None:
         self.emit(packet)
@@ -261,7 +261,8 @@ class Machine:
                 self.fail(ENDLESS, flood + describe_callers())
 
     def _exit_process(self, *code: int) -> NoReturn:
-        self.fail(NO_EXCEPTION, f"the process exits{describe_callers()}")
+        message = "the process exits"
+        self.fail(NO_EXCEPTION, message + describe_callers(), message + locate())
 
     def _on_thread_error(self, error: BaseException) -> None:
         if not self._is_closed:
@@ -270,5 +271,6 @@ class Machine:
 
     def _count_exception(self, error: BaseException) -> None:
         if not self._is_closed:
-            exceptions, description = self._run.exceptions, describe_exception(error)
-            exceptions[description] = exceptions.pop(description, 0) + 1  # The newest comes last.
+            exceptions = self._run.exceptions
+            key = classify_exception(error), describe_exception(error)
+            exceptions[key] = exceptions.pop(key, 0) + 1  # The newest comes last.

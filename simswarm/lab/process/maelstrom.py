@@ -142,7 +142,8 @@ class _MaelstromNode:
         while others := [thread for thread in threading.enumerate()[1:] if not thread.daemon]:
             others[0].join()
         hint = "" if self._is_initialized else " before responding to Maelstrom's init message"
-        self._machine.fail(NO_EXCEPTION, f"the script ends{hint}")
+        message = f"the script ends{hint}"
+        self._machine.fail(NO_EXCEPTION, message, cause=message)
 
     def serve(self, request: Request) -> None:
         if not self._is_initialized:
