@@ -5,5 +5,5 @@
     seeds of the scenario ─┘           └──> spans ──> reasons, score
 
 `validation` combines these results, and `formatting` renders them as text. `calibration` converts
-spans into scenario settings. The real runs are started by `cli/validate.py`.
+spans into scenario settings. `procedure` starts the runs; begin reading there.
 """

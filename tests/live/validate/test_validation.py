@@ -14,7 +14,7 @@ from simswarm.files.problems import Problem
 from simswarm.live import session
 from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.hosts.image import ImageBuildFailed
-from simswarm.live.validate import calibration
+from simswarm.live.validate import calibration, procedure
 from simswarm.live.validate.formatting import format_validation_report
 from simswarm.live.validate.runs import (
     RealRun,
@@ -212,7 +212,7 @@ def test_a_failed_image_build_is_attempted_and_reported_once(played, capsys, mon
 
 
 def test_the_refusal_of_each_column_starts_on_its_own_line():
-    text = command._format_reasons({"live": "a\nlog", "docker": "b"})
+    text = procedure._format_reasons({"live": "a\nlog", "docker": "b"})
     assert text.splitlines() == ["live: a", "log", "docker: b"]
 
 
