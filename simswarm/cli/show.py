@@ -137,9 +137,9 @@ def print_checks(run: Run) -> None:
 
 def print_conclusion(run: Run) -> None:
     """Print the end of a report: the assumptions, and the overall verdict on the last line."""
-    from simswarm.cli.assumptions import format_assumptions
+    from simswarm.scenario.assumptions import format_assumption_report
 
-    for line in format_assumptions(run.assumptions, verbose=state.verbose):
+    for line in format_assumption_report(run.assumptions, verbose=state.verbose):
         print_text(f"  {line}")
     if run.why_undecided:
         _print_verdict("undecided", f"no verdict: {run.why_undecided}")
@@ -208,9 +208,9 @@ def print_footer(run: Run, suggestion: str | None = None) -> None:
         run: The run.
         suggestion: The line to show instead of the command that repeats the run.
     """
-    for warning in run.result["warnings"]:
-        if warning not in run.scenario.origin.file_warnings:  # those are in the header
-            print_detail(f"  note  {warning}", style="yellow")
+    for remark in run.remarks:
+        if remark.effect == "note" and remark.code != "private-file":  # those are in the header
+            print_detail(f"  note  {remark.message}", style="yellow")
     print_detail()
     if run.scenario.look_for:
         print_detail(f"Explanation: {' '.join(run.scenario.explanation.split())}", style="cyan")

@@ -14,7 +14,7 @@ Plans are run in `run.py`, files are handled in `planfile.py`, and output is pri
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from simswarm import __version__
@@ -33,7 +33,6 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.report.viewer import Recording
 from simswarm.runner.expectations.checker import Verdict
-from simswarm.runner.premises import UnmetPremise, format_event_name
 from simswarm.runner.results.result import (
     CARD,
     MODEL_VERSION,
@@ -44,6 +43,8 @@ from simswarm.runner.results.result import (
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.event_log import Cause
 from simswarm.runner.state.ground_truth import GroundTruth
+from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
+from simswarm.runner.verdict.remark import Remark, serialize_remarks
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
@@ -67,12 +68,8 @@ class HuntRun(Run):
         self.outcome = outcome
         invariants = _build_invariants(outcome)
         result = _build_result(finding, outcome, invariants, wall_seconds)
-        result["unmet_premises"] = []
-        for index, missed in _find_missed_events(scenario, finding, outcome).items():
-            if scenario.events[index].may_fail:
-                result["warnings"].append(f"{missed.name} had no effect: {missed.message}")
-            else:
-                result["unmet_premises"].append(missed._asdict())
+        remarks = list(_find_remarks(scenario, finding, outcome))
+        result |= serialize_remarks(remarks)
         super().__init__(
             scenario,
             finding.plan.seed,
@@ -81,6 +78,7 @@ class HuntRun(Run):
             outcome.records,
             invariants,
             checkpoints=outcome.checkpoints,
+            remarks=remarks,
         )
 
     def recording(self) -> Recording:
@@ -150,7 +148,6 @@ def _build_result(
         "seed": finding.plan.seed,
         "digest": outcome.digest,
         "trace_digest": trace_digest(outcome.records),
-        "warnings": _build_warnings(finding, outcome),
         "model": {
             "card": CARD,
             "engine": DEFAULT_ENGINE,
@@ -204,11 +201,19 @@ def _find_missed_events(
     return missed
 
 
-def _build_warnings(finding: Finding, outcome: Outcome) -> list[str]:
-    if finding.violated in ("", outcome.invariant):
-        return []
-    found = outcome.invariant or "nothing"
-    return [f"the file records a violation of '{finding.violated}', but this run violated {found}"]
+def _find_remarks(scenario: Scenario, finding: Finding, outcome: Outcome) -> Iterator[Remark]:
+    """Yield the remarks on another violation than the recorded one, and on missed events."""
+    if finding.violated not in ("", outcome.invariant):
+        found = outcome.invariant or "nothing"
+        message = (
+            f"the file records a violation of '{finding.violated}', but this run violated {found}"
+        )
+        yield Remark("other-violation", "note", message)
+    for index, missed in _find_missed_events(scenario, finding, outcome).items():
+        if scenario.events[index].may_fail:
+            yield Remark("event", "note", f"{missed.name} had no effect: {missed.message}")
+        else:
+            yield Remark.from_premise(missed)
 
 
 def _build_invariants(outcome: Outcome) -> list[Invariant]:

@@ -54,7 +54,7 @@ from simswarm.lab.recovery import LIVENESS, LabRecovery
 from simswarm.lab.sharing import SharingChecker
 from simswarm.lab.view_checks import ENDLESS, LabInspector, ViewChecker
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
-from simswarm.runner.premises import MAY_FAIL_HINT
+from simswarm.runner.verdict.premises import MAY_FAIL_HINT
 from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace

@@ -41,14 +41,14 @@ from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.live.support import list_live_warnings
+from simswarm.live.support import list_live_remarks
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, build_node_configs
-from simswarm.runner.results.assumptions import find_image_entries, format_image_key
-from simswarm.runner.results.result import GOSSIP_OF_28, Json
+from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.effects import Write
@@ -258,16 +258,15 @@ class RealTimeRunner(ScenarioRunner):
         if replaced := self._live.stub_images:
             names = find_image_entries(replaced, self.scenario)
             acted = [format_image_key(name, key) for name in names for key in ("listen", "sigterm")]
-            keys = ("applications.", "traffic.", *acted)
             found += [
                 assumption
                 for assumption in super().assumptions()
-                if assumption.key.startswith(keys)
+                if assumption.path[0] in ("applications", "traffic") or assumption.key in acted
             ]
         return found
 
-    def _build_result(self) -> Json:
-        result = super()._build_result()
+    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+        result = super()._build_result(remarks)
         record = self._live.record
         result["live"] = {
             "swarm": record.label,
@@ -287,19 +286,19 @@ class RealTimeRunner(ScenarioRunner):
             result["live"]["undecided"] = self.undecided_reason
         return result
 
-    def _collect_warnings(self) -> list[str]:
-        found = super()._collect_warnings()
-        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
-            found = [text for text in found if text != NO_EFFECT]
+    def list_remarks(self) -> list[Remark]:
+        """Return the remarks on the run, with notes on how the live swarm differs from it."""
+        remarks = super().list_remarks()
         if self._live.record.kind == "docker":  # Its gossip is its own.
-            found = [text for text in found if text != GOSSIP_OF_28]
+            remarks = [remark for remark in remarks if remark.code != "gossip-version"]
         running = self._live.record.engine_version
         if running and (note := describe_version_mismatch(self.scenario.cluster.engine, running)):
-            found.append(note)
-        found += list_live_warnings(self.scenario, self._options, self._live.stub_images)
-        found += self._live.fault_warnings
-        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
-        return found
+            remarks.append(Remark("engine-version", "note", note))
+        remarks += list_live_remarks(self.scenario, self._options, self._live.stub_images)
+        faults = [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        for message in (*self._live.fault_warnings, *faults):
+            remarks.append(Remark("live-fault", "note", message))
+        return remarks
 
 
 class LiveRunner(RealTimeRunner):
@@ -379,12 +378,13 @@ class LiveRunner(RealTimeRunner):
         except Exception as error:  # as in `check/monitor.py`: continue the run, and report it
             stop_invariants(raft.invariants, error)
 
-    def _collect_warnings(self) -> list[str]:
-        found = super()._collect_warnings()
+    def list_remarks(self) -> list[Remark]:
+        """Return the remarks on the run, with a note on the invariants that it can't check."""
         unchecked = [
             invariant.name for invariant in self.simulation.monitor.simulation_only_invariants
         ]
-        return [*found, f"invariants not checked in live runs: {', '.join(unchecked)}"]
+        message = f"invariants not checked in live runs: {', '.join(unchecked)}"
+        return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
 
 
 class DockerRunner(RealTimeRunner):
@@ -417,12 +417,13 @@ class DockerRunner(RealTimeRunner):
         if down := self._live.attach():
             raise _build_stopped_error(self._live.state, down[0])
 
-    def _collect_warnings(self) -> list[str]:
-        return [
-            *super()._collect_warnings(),
+    def list_remarks(self) -> list[Remark]:
+        """Return the remarks on the run, with a note on what polling can miss."""
+        message = (
             f"Docker's swarm was polled every {PERIOD // MILLISECOND} ms: a state that lasted "
-            f"less may be missing, and no invariant was checked",
-        ]
+            f"less may be missing, and no invariant was checked"
+        )
+        return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
 
 
 def create_live_runner(

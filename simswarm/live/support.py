@@ -36,6 +36,7 @@ from simswarm.live.options import LiveOptions
 from simswarm.live.specs import list_services, list_stacks
 from simswarm.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
 from simswarm.runner.simulation import depends_on_gossip
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario, actions
@@ -96,12 +97,19 @@ def check_live_support(
     )
 
 
-def list_live_warnings(scenario: Scenario, options: LiveOptions, replaced: list[str]) -> list[str]:
+def list_live_remarks(
+    scenario: Scenario, options: LiveOptions, replaced: list[str]
+) -> list[Remark]:
     """Return the warnings of `check_live_support`, given the images replaced by the stub."""
     found = [*_check_actions(scenario, options), *_check_settings(scenario, options)]
     found += _check_swarm_kind(scenario, options)
     found += _check_containers(scenario, options, replaced)
-    return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
+    remarks = (
+        Remark("stub-images" if code == "W404" else "live-deviation", "note", message)
+        for code, _, message, _ in found
+        if code.startswith("W")
+    )
+    return list(dict.fromkeys(remarks))
 
 
 def _check_swarm_kind(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:

@@ -369,9 +369,6 @@ class EventExecutor:
     def _on_command_done(self, firing: Firing, command: Command, done: Done) -> None:
         command.state = "finished"
         self._log.forget_if_successful(firing)
-        for image in done.unpinned_images:
-            message = f"image {image} could not be accessed on a registry to record its digest"
-            self._add_warning(firing.event, message)
         self._notify_listener(firing.number, done)
 
     def _notify_listener(self, number: int, response: object) -> None:

@@ -63,7 +63,6 @@ class PatchRunner:
     under_way: list[Event] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
     """The node and the reason for each aborted maintenance procedure."""
-    warnings: list[str] = field(default_factory=list)
     _expected_end: Instant = 0
     _busy: set[str] = field(default_factory=set)
     """The nodes that are currently under maintenance."""
@@ -160,7 +159,6 @@ class PatchRunner:
         facts = view.committed.find_node(name)
         if facts is None or not self.can_patch(name):
             why = "down" if name in view.truth.down else "not in the swarm"
-            self.warnings.append(f"the patch skipped {name}, which was {why}")
             self._record_step(event, name, "skipped", message=why)
             return
         before = facts.node.spec.availability
@@ -183,7 +181,7 @@ class PatchRunner:
         )
         yield from self._set_availability(event, name, before)
         self._record_step(event, name, "back", availability=before.name.lower())
-        yield from self._wait_for_convergence(name)
+        yield from self._wait_for_convergence()
         self._record_step(event, name, "done")
 
     def _wait_for_step(self, failure: str, reason: Callable[[], str]) -> Pauses:
@@ -230,7 +228,7 @@ class PatchRunner:
         newest = committed.find_node(name)
         return newest.node.id if newest and len(committed.nodes_by_name[name]) > 1 else name
 
-    def _wait_for_convergence(self, name: str) -> Pauses:
+    def _wait_for_convergence(self) -> Pauses:
         """Wait until all services are ready and stable, and then until routing is up to date.
 
         Raises:
@@ -246,10 +244,7 @@ class PatchRunner:
                     missing = explain_unready(world, self._view)
                     raise _StepTimeout(f"not converged after {format_span(limit)} ({missing})")
         since = world.t
-        while unknown := self.describe_stale_routes():
-            if world.t - since >= ROUTES_LIMIT:
-                self.warnings.append(f"the patch continued after {name}, although {unknown}")
-                return
+        while self.describe_stale_routes() and world.t - since < ROUTES_LIMIT:
             yield POLL_INTERVAL
 
     def _describe_remaining_work(self, name: str) -> str:

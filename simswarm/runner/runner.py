@@ -39,35 +39,12 @@ from simswarm.runner.bootstrap import (
     build_world,
 )
 from simswarm.runner.client import ClientRequest
-from simswarm.runner.doubtful_assumptions import (
-    describe_hidden_inference,
-    find_doubtful_assumptions,
-    find_foreign_constraints,
-    find_nodes_without_address,
-    overrule_failures,
-)
 from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.expectations.unlimited_failures import format_unlimited_failure_notes
 from simswarm.runner.faults import expand
-from simswarm.runner.health_assumptions import find_contradicted_checks, find_health_assumptions
 from simswarm.runner.images import build_digest_lookup
-from simswarm.runner.premises import (
-    UnmetPremise,
-    describe_tolerated_failures,
-    find_unintended_failures,
-)
-from simswarm.runner.results.assumptions import (
-    Usage,
-    collect_assumptions,
-    compute_usage,
-    select_relevant_assumptions,
-)
-from simswarm.runner.results.leaks import find_leak_assumptions, format_leak_notes
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
-    build_gossip_warnings,
-    build_volume_driver_warnings,
     compute_overall_verdict,
     serialize_expectation,
     serialize_invariant,
@@ -81,13 +58,24 @@ from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.simulation import Observer, Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
-from simswarm.runner.state.lost_quorum import format_lost_quorum_notes
 from simswarm.runner.state.readiness import describe_missed_join
-from simswarm.runner.state.shortages import format_shortage_notes, format_unfinished_update_notes
-from simswarm.runner.state.stalled_store import format_stall_notes
-from simswarm.runner.state.unbound_tasks import format_unbound_task_notes
+from simswarm.runner.verdict.assumptions import (
+    Usage,
+    collect_assumptions,
+    compute_usage,
+    find_health_assumptions,
+)
+from simswarm.runner.verdict.collect import collect_remarks, find_unmet_premises
+from simswarm.runner.verdict.contradictions import (
+    find_foreign_constraints,
+    overrule_failures,
+)
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.premises import (
+    UnmetPremise,
+)
+from simswarm.runner.verdict.remark import Remark, serialize_remarks
 from simswarm.runner.waiting import (
-    GOSSIP_PATIENCE,
     PATIENCE,
     POLL_INTERVAL,
     compute_time_limit,
@@ -98,7 +86,6 @@ from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.inference import infer_applications
-from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
@@ -577,20 +564,19 @@ class ScenarioRunner:
         if stopped := self.simulation.actions.patches.failures:
             self.expectations.append(self._build_failed_result("patch", "; ".join(stopped)))
         self._save_summary()
+        remarks = self.list_remarks()
         return Run(
             self.scenario,
             self.seed,
             self.until,
-            self._build_result(),
+            self._build_result(remarks),
             self.world.trace,
             self.invariants,
             self.expectations,
             self.world.checkpoints,
             self.views,
             self.simulation.actions.resolved,
-            assumptions=select_relevant_assumptions(
-                self.assumptions(), self.scenario, self.get_usage()
-            ),
+            remarks=remarks,
             failed_events=frozenset(
                 failure.number for failure in self.simulation.find_failed_events(self._timeline_end)
             ),
@@ -598,31 +584,23 @@ class ScenarioRunner:
 
     def find_unmet_premises(self) -> list[UnmetPremise]:
         """Return the parts of the scenario that haven't happened so far, such as failed events."""
-        if self.begin_failure:
-            return []
-        simulation = self.simulation
-        failures = simulation.find_failed_events(self._timeline_end)
-        checkers = simulation.expectations.checkers
-        unmet = list(find_unintended_failures(failures, self.scenario, checkers, self.world.trace))
-        if self.scenario.nemesis is not None and simulation.view.event_times.began is None:
-            unmet.append(
-                UnmetPremise("nemesis", "trigger", "the run ended before fault injection began")
-            )
-        if self._unsettled_gossip is not None:
-            message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
-            unmet.append(UnmetPremise("gossip", "gossip", f"{message}: {self._unsettled_gossip}"))
-        if self._has_checks:
-            reached = self.get_usage().reached
-            unmet += find_doubtful_assumptions(self.scenario, simulation.inferred, reached)
-            unmet += find_foreign_constraints(self.scenario, simulation.view)
-            unmet += find_nodes_without_address(simulation.view)
-            unmet += find_contradicted_checks(self.scenario, simulation.view)
-        return unmet
+        return list(find_unmet_premises(self._gather_facts()))
 
-    @property
-    def _has_checks(self) -> bool:
-        """True if the verdict depends on more than the invariants."""
-        return bool(self.scenario.expect)
+    def list_remarks(self) -> list[Remark]:
+        """Return the unmet premises, notes and assumptions of the run so far."""
+        return collect_remarks(self._gather_facts())
+
+    def _gather_facts(self) -> RunFacts:
+        return RunFacts(
+            self.scenario,
+            self.world,
+            self.simulation,
+            self.get_usage(),
+            self.assumptions(),
+            has_begun=not self.begin_failure,
+            end=self._timeline_end,
+            unsettled_gossip=self._unsettled_gossip,
+        )
 
     def get_usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
@@ -633,7 +611,6 @@ class ScenarioRunner:
         return [
             *collect_assumptions(self.scenario, self.simulation.inferred, self.get_usage()),
             *find_health_assumptions(self.scenario, self.simulation.view),
-            *find_leak_assumptions(self.world),
         ]
 
     def _build_failed_result(self, kind: str, message: str) -> ExpectationResult:
@@ -642,15 +619,9 @@ class ScenarioRunner:
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 
-    def _build_result(self) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> Json:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
-        left, unmet = find_left_behind_data(world.trace), self.find_unmet_premises()
-        verdict = compute_overall_verdict(self.expectations, invariants, unmet)
-        warnings = self._collect_warnings() + list(dict.fromkeys(data.message for data in left))
-        if verdict == "fail":
-            failures = self.simulation.find_failed_events(self._timeline_end)
-            warnings += describe_tolerated_failures(failures, unmet)
         return {
             "simswarm": __version__,
             "model_version": MODEL_VERSION,
@@ -658,17 +629,16 @@ class ScenarioRunner:
             "seed": self.seed,
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
-            "warnings": warnings,
             "model": serialize_model_notes(self.scenario, self.assumptions()),
-            "verdict": verdict,
+            "verdict": compute_overall_verdict(self.expectations, invariants, remarks),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
             "marks": {id: at / 1e9 for id, at in view.event_times.list_first_firings()},
             "expectations": [serialize_expectation(outcome) for outcome in self.expectations],
-            "unmet_premises": [premise._asdict() for premise in unmet],
+            **serialize_remarks(remarks),
             "invariants": [serialize_invariant(invariant) for invariant in invariants],
             **serialize_state(view),
-            "data_left_behind": [data.to_json() for data in left],
+            "data_left_behind": [data.to_json() for data in find_left_behind_data(world.trace)],
             **serialize_traffic(self.simulation.traffic),
             **serialize_nemesis(self.scenario),
             "timing": {
@@ -692,34 +662,6 @@ class ScenarioRunner:
 
     def _all_services_exist(self, services: Sequence[str]) -> bool:
         return all(name in self.simulation.view.committed.services_by_name for name in services)
-
-    def _collect_warnings(self) -> list[str]:
-        warnings = [*self.scenario.warnings, *self.simulation.actions.warnings]
-        warnings += self.simulation.actions.patches.warnings
-        warnings += dict.fromkeys(self.simulation.copy.warnings)
-        warnings += [*self.simulation.traffic.warnings(), *build_gossip_warnings(self.scenario)]
-        services = self.simulation.view.committed.services.values()
-        warnings += build_volume_driver_warnings(facts.service.spec for facts in services)
-        warnings += format_unused_image_warnings(self.scenario).values()
-        for unfired in [] if self.begin_failure else self.simulation.timeline.find_unfired_events():
-            event = unfired.event
-            name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
-            warnings.append(f"line {event.line}: {name} never fired")
-        if not self._has_checks:
-            inferred, reached = self.simulation.inferred, self.get_usage().reached
-            if hidden := describe_hidden_inference(self.scenario, inferred, reached):
-                warnings.append(hidden)
-        fault_times = self.simulation.actions.fault_times
-        warnings += self.simulation.expectations.describe_early_passes(fault_times)
-        warnings += format_unlimited_failure_notes(self.simulation.expectations.checkers)
-        warnings += self.simulation.actions.describe_active_faults()
-        warnings += self.simulation.view.split_brain.list_notes()
-        warnings += format_lost_quorum_notes(self.simulation.view)
-        warnings += format_stall_notes(self.world.trace)
-        warnings += format_leak_notes(self.world)
-        warnings += format_unfinished_update_notes(self.simulation.view)
-        warnings += format_unbound_task_notes(self.simulation.view.truth)
-        return warnings + format_shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:
         self._refused = done.error

@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 
+from simswarm.scenario.text.settings import SettingPathError, split_path
 from simswarm.swarm.base.values import Value
 
 ARP_CACHE = "model.arp_cache"
 """The key of the assumption that a node's containers share an ARP cache. No setting changes it."""
-MEMORY_LEAK = "model.memory_leak"
-"""The key of the assumption that a memory leak doesn't matter if its kill follows the run."""
 HEALTH_CHECK = "model.health_check"
 """The key of the assumption that the command of a health check detects the simulated health."""
 MAX_SUBJECTS = 6
 """The maximum number of additional images, services, flows or nodes named in one line of the
 assumptions report.
 """
-_TEXT = re.compile(
-    r"""(?P<path>images\["(?P<image>[^"]*)"\]
-                |(?P<section>applications|traffic|cluster\.nodes)\.(?P<name>[^.=]+))
-        (?P<setting>\.[^=]+=.*)""",
-    re.VERBOSE | re.DOTALL,
-)
+_TOPICS = {
+    **dict.fromkeys(("pull", "start", "listen"), "start-up times"),
+    **dict.fromkeys(("via", "through", "resolve"), "routes"),
+    **dict.fromkeys(("holds", "data", "volumes", "shared", "state"), "data directories"),
+    **dict.fromkeys(("takes", "capacity"), "response times"),
+    **dict.fromkeys(("managers", "workers"), "cluster size"),
+    "arp_cache": "a shared ARP cache (optimistic)",
+    "balancer": "load balancer",
+    "boot": "node boot time",
+    "calls": "calls between services",
+    "existing": "external objects",
+    "health_check": "accurate health checks",
+    "job": "job durations",
+    "memory": "memory usage",
+    "sigterm": "SIGTERM handling",
+}
+"""The phrases for settings in the summary of assumptions."""
 
 
 class Assumption(Value, frozen=True):
@@ -39,36 +49,78 @@ class Assumption(Value, frozen=True):
         return f"{self.key}={self.value}" + (f" ({self.reason})" if self.reason else "")
 
     @property
+    def path(self) -> list[str]:
+        """The segments of the key: `["applications", "web", "calls"]`."""
+        try:
+            return split_path(self.key)
+        except SettingPathError:  # `x-assumed` may have been edited
+            return [self.key]
+
+    @property
     def field(self) -> str:
         """The last segment of the key: `calls`."""
-        return self.key.rpartition(".")[2]
+        return self.path[-1]
+
+    @property
+    def topic(self) -> str:
+        """A short phrase that similar assumptions share: `start-up times`."""
+        match self.path:
+            case ["cluster", "node", "cpus" | "memory"]:
+                return "node size"
+            case ["cluster", "nodes", *_]:
+                return "node settings"
+            case ["cluster", setting, *_] if setting != "node":
+                name = setting
+            case _:
+                name = self.field
+        return _TOPICS.get(name, name.replace("_", " "))
 
 
-def merge_assumption_lines(assumptions: Iterable[str]) -> list[str]:
-    """Merge formatted assumptions into as few lines as possible.
+def format_assumption_report(assumptions: Sequence[Assumption], *, verbose: bool) -> list[str]:
+    """Return one line with the topics of the assumptions, or if `verbose`, all of their values."""
+    if verbose or not assumptions:
+        return [f"assumed {line}" for line in format_assumption_lines(assumptions)]
+    topics = dict.fromkeys(assumption.topic for assumption in assumptions)
+    return [f"assumed: {', '.join(topics)}; -v shows the details"]
+
+
+def format_assumption_lines(assumptions: Iterable[Assumption]) -> list[str]:
+    """Format assumptions with their values, in as few lines as possible.
 
     Assumptions about the same image, service, flow or node share a line, unless they have a reason.
     Other subjects with identical assumptions are listed by name: `images["a"].listen=2s, .pull=2s;
     also for b, c`.
     """
-    settings: dict[tuple[str, str, str, str], list[str]] = {}
-    for text in dict.fromkeys(assumptions):
-        if parsed := _TEXT.fullmatch(text):
-            setting, name = parsed["setting"], parsed["image"] or parsed["name"]
-            separate_line = setting if setting.endswith(")") else ""
-            subject = parsed["section"] or "images", parsed["path"], name, separate_line
-            settings.setdefault(subject, []).append(setting)
-        else:
-            settings["", "", "", text] = [text]
-    subjects_by_settings: dict[tuple[str, str], list[tuple[str, str]]] = {}
-    for (section, path, name, _), subject_settings in settings.items():
-        subjects_by_settings.setdefault((section, ", ".join(subject_settings)), []).append(
-            (path, name)
+    settings: defaultdict[tuple[str, str, str, str], list[str]] = defaultdict(list)
+    for assumption in dict.fromkeys(assumptions):
+        prefix, name = _find_subject(assumption)
+        setting = str(
+            Assumption(assumption.key[len(prefix) :], assumption.value, assumption.reason)
         )
+        own_line = setting if assumption.reason or not prefix else ""
+        settings[assumption.path[0], prefix, name, own_line].append(setting)
+    subjects: defaultdict[tuple[str, str], list[tuple[str, str]]] = defaultdict(list)
+    for (section, prefix, name, _), texts in settings.items():
+        subjects[section, ", ".join(texts)].append((prefix, name))
     return [
-        path + text + _format_other_subjects([name for _, name in others])
-        for (_, text), [(path, _), *others] in subjects_by_settings.items()
+        prefix + text + _format_other_subjects([name for _, name in others])
+        for (_, text), [(prefix, _), *others] in subjects.items()
     ]
+
+
+def _find_subject(assumption: Assumption) -> tuple[str, str]:
+    """Return the key and name of an assumption's image, service, flow or node, or empty strings."""
+    match assumption.path:
+        case ["images", name, _, *_]:
+            prefix = f'images["{name}"]'
+        case ["applications" | "traffic" as section, name, _, *_]:
+            prefix = f"{section}.{name}"
+        case ["cluster", "nodes", name, _, *_]:
+            prefix = f"cluster.nodes.{name}"
+        case _:
+            return "", ""
+    # A path can also be spelled with other brackets and quotes.
+    return (prefix, name) if assumption.key.startswith(f"{prefix}.") else ("", "")
 
 
 def _format_other_subjects(names: list[str]) -> str:

@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from simswarm.files.problems import attribute_errors_to_call
-from simswarm.runner.premises import MAY_FAIL_HINT
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
+from simswarm.runner.verdict.premises import MAY_FAIL_HINT
 from simswarm.scenario.loading.write import format_event_line
 from simswarm.scenario.model import Scenario
 from simswarm.serve.api_faults import Kind, ToolRequest

@@ -23,8 +23,8 @@ from typing import Any
 from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.runner.environment import SwarmEnvironment
-from simswarm.runner.premises import format_event_name
 from simswarm.runner.results.run import Run
+from simswarm.runner.verdict.premises import format_event_name
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.entropy import parse_seed

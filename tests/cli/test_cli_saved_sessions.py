@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.scenario.loading.lint import NO_EFFECT
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import check
 
 JOIN = """simswarm: 1
 cluster: {names: [m1, w1], formed: false}
@@ -30,9 +29,9 @@ def test_the_token_of_another_seed_gets_a_hint_that_does_not_hide_the_failure() 
     ("event", "warns"), [("request: {node: m1, port: 80}", False), ("crash: m1", True)]
 )
 def test_ports_have_an_effect_if_an_event_sends_a_request(event: str, warns: bool) -> None:
-    scenario = load_scenario(f"""simswarm: 1
+    problems = check(f"""simswarm: 1
 cluster: {{managers: 1, requests: true}}
 stack: {{services: {{web: {{image: 'web:1', ports: ['80:80']}}}}}}
 events: [{{at: 9s, {event}}}]
 """)
-    assert (NO_EFFECT in scenario.warnings) is warns
+    assert ("W220" in [problem.code for problem in problems]) is warns

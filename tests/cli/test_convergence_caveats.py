@@ -41,12 +41,12 @@ def test_a_count_of_current_tasks_is_explained_outside_the_trace(run):
 
 
 def test_a_sweep_notes_an_interrupted_stable_period(run):
-    [note] = describe_run(run(LONG_MONITOR).result)
-    assert "was interrupted" in note
-    assert describe_run(run({}).result) == []
+    [note] = describe_run(run(LONG_MONITOR))
+    assert "the effects of another event" in note
+    assert describe_run(run({})) == []
 
 
 def test_the_moment_after_an_election_is_no_interrupted_stable_period(run):
     crash = {"id": "drain", "at": "5s", "crash": "leader"}
     finished = run({"cluster.managers": 3, "cluster.network.latency": "10ms", "events": [crash]})
-    assert describe_run(finished.result) == []
+    assert describe_run(finished) == []

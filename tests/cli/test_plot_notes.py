@@ -60,10 +60,3 @@ def test_a_plot_names_the_metric_that_it_chose_and_the_others(sweep, capsys):
     assert "metric 'drain'; use --metric to choose another: 'update'" in capsys.readouterr().err
     run(["plot", str(sweep), "--metric=update"])
     assert "--metric" not in capsys.readouterr().err
-
-
-def test_a_plot_says_that_an_event_failed(tmp_path, capsys):
-    header, row, *_ = RUNS.splitlines()
-    (tmp_path / "runs.csv").write_text(f"{header},error\n{row},event 'up': it timed out\n")
-    run(["plot", str(tmp_path)])
-    assert "1 run didn't go as written (event 'up')" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""`sweep` and `plot` explain flat results and failures, and accept the paths that users try."""
+"""`sweep` and `plot` explain unused settings and failures, and accept the paths that users try."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.sweep.ineffective import describe_ineffective_settings
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.analysis.sweep.table import Table
 from simswarm.cli.app import run
@@ -44,16 +43,6 @@ def build_table(grid, cells):
     return Table("made-up", grid, ("up",), rows, None)
 
 
-@pytest.mark.parametrize(
-    ("times", "is_noted"),
-    [((9.0, 9.01), True), ((9.0, 10.0), False), ((9.0, None), False), ((None, None), False)],
-)
-def test_a_setting_is_noted_only_if_its_values_measured_the_same(times, is_noted):
-    rows = [{"a": index, "b": 1, "seed": 1, "up": time} for index, time in enumerate(times)]
-    notes = describe_ineffective_settings(rows, ["a", "b"], ["up"])
-    assert [note.split()[1] for note in notes] == (["a"] if is_noted else [])
-
-
 def test_a_sweep_warns_of_a_deploy_that_replaces_a_varied_setting(file):
     scenario, grid = load_scenario(file), {f"stack.{REPLICAS}": [1, 2]}
     (note,) = plan(scenario, [1], grid).notes
@@ -72,7 +61,7 @@ def test_a_path_into_a_deploy_may_omit_stack(file, deploy):
 
 
 @pytest.mark.slow
-def test_sweep_and_plot_explain_flat_results_and_name_failed_expectations(file, capsys):
+def test_sweep_and_plot_name_unused_images_and_failed_expectations(file, capsys):
     out = file.parent / "out"
     grid = ["--grid=images.api:2.listen=2s,20s", "--grid=images.apy:2.pull=1s"]
     run(["sweep", str(file), "--seeds=1..1", "-j1", f"--out={out}", *grid])
@@ -81,7 +70,6 @@ def test_sweep_and_plot_explain_flat_results_and_name_failed_expectations(file, 
     assert [row["not_passed"] for row in read_csv(out / "runs.csv")] == ["quick", "quick"]
     run(["plot", str(out), "--by=listen"])
     for text in (swept, capsys.readouterr().err, next(out.glob("*.svg")).read_text()):
-        assert "varying images.api:2.listen changed no measured value" in text
         assert "no service runs the image" in text
 
 

@@ -9,9 +9,8 @@ import pytest
 import simswarm
 from simswarm.cli import show
 from simswarm.cli.app import run
-from simswarm.cli.assumptions import format_assumptions
 from simswarm.report.timeline import build_event_labels
-from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.assumptions import Assumption, format_assumption_report
 from simswarm.scenario.loading.load import check
 
 SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 2s\n"
@@ -45,18 +44,10 @@ MANY_ASSUMPTIONS = [
 
 
 def test_many_assumptions_are_summarized_by_subject():
-    assert format_assumptions(MANY_ASSUMPTIONS, verbose=False) == [
-        "assumed: 7 workers, 8g of memory per node, start-up times of 3 images, calls of web; "
+    assert format_assumption_report(MANY_ASSUMPTIONS, verbose=False) == [
+        "assumed: start-up times, calls between services, cluster size, node size; "
         "-v shows the details"
     ]
-
-
-def test_a_long_summary_is_truncated_but_keeps_the_cluster_size():
-    others = [Assumption(f"applications.app{n}.setting{n}", "1") for n in range(30)]
-    (line,) = format_assumptions([*others, Assumption("cluster.workers", "1")], verbose=False)
-    assert line.startswith("assumed: 1 worker, ")
-    assert line.endswith(" more; -v shows the details")
-    assert len(line) <= 3 * 80
 
 
 def test_diff_and_plot_report_what_a_run_does_not_have(tmp_path, monkeypatch, capsys):
@@ -87,14 +78,9 @@ def test_the_package_example_uses_a_built_in_scenario():
     assert 'simswarm.run("leader-crash"' in simswarm.__doc__
 
 
-def test_two_short_assumptions_are_printed_in_full():
-    lines = format_assumptions(MANY_ASSUMPTIONS[-2:], verbose=False)
-    assert lines == ["assumed cluster.workers=7", "assumed cluster.node.memory=8g"]
-
-
 @pytest.mark.parametrize(
     ("flags", "assumption"),
-    [([], "assumed: start-up times of x:1"), (["-v"], 'assumed images["x:1"].pull=2s')],
+    [([], "assumed: start-up times;"), (["-v"], 'assumed images["x:1"].pull=2s')],
 )
 def test_a_report_ends_with_the_assumptions_and_the_verdict(
     flags, assumption, tmp_path, monkeypatch, capsys

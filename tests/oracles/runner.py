@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.simulation import Simulation
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
@@ -65,7 +67,7 @@ class CheckedRunner(ScenarioRunner):
             self._drain_requests(progress)
             self._checks.settle(partial(self._advance_past_end, SECOND, progress))
 
-    def _build_result(self) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> Json:
         checks, began = self._checks, self._checks.settling_began
         self.expectations += checks.build_undecided_results(self.end)
         outcome = {
@@ -73,7 +75,7 @@ class CheckedRunner(ScenarioRunner):
             "not_evaluated": checks.unsettled or None,
             "quirks": checks.exemptions,
         }
-        return super()._build_result() | {"outcome": outcome}
+        return super()._build_result(remarks) | {"outcome": outcome}
 
 
 def run_checked(source: Scenario | Path | str, *, commands_are_valid: bool = False) -> Run:

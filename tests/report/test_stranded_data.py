@@ -123,9 +123,3 @@ def test_a_container_that_never_started_leaves_no_data():
 )
 def test_node_local_storage_is_identified(mount, data):
     assert find_node_local_data([mount]) == data
-
-
-def test_a_run_says_that_it_takes_a_volume_driver_for_granted():
-    stack = "{services: {a: {image: 'a:1', volumes: ['data:/d']}}, volumes: {data: {driver: ebs}}}"
-    (note,) = simswarm.run(f"simswarm: 1\nstack: {stack}\nuntil: 5s").result["warnings"]
-    assert note.startswith("the volume driver ebs is assumed to be on every node")

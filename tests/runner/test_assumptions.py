@@ -11,7 +11,7 @@ import simswarm
 from simswarm.cli.app import run as command
 from simswarm.runner import executor
 from simswarm.runner.results.result import NO_REQUESTS, OTHER_CALLS
-from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.scenario.assumptions import Assumption, format_assumption_lines
 from simswarm.scenario.text.settings import parse_setting
 from simswarm.testing.items import _describe_failures
 
@@ -61,7 +61,6 @@ def test_the_result_lists_the_assumptions_that_the_scenario_does_not_state(updat
         "applications.web.capacity=null (no limit)",
         "traffic.0.balancer={check: 2s, failures: 3}",
         "traffic.phones.balancer={check: 2s, failures: 3}",
-        "cluster.network=lan (latencies come from a preset profile, not from measurements)",
     ]
 
 
@@ -69,7 +68,7 @@ def test_setting_each_key_to_its_assumption_gives_the_same_run_without_that_assu
     settings = dict(parse_setting(text.partition(" (")[0]) for text in assumed(update))
     stated = simswarm.run(UPDATE, set=settings)
     assert stated.digest == update.digest
-    assert keys(assumed(stated)) == {"applications.web.capacity", "cluster.network"}
+    assert keys(assumed(stated)) == {"applications.web.capacity"}
 
 
 def test_a_locked_scenario_has_the_same_assumptions(update):
@@ -88,10 +87,10 @@ def test_a_key_names_the_entry_that_describes_the_image():
 @pytest.mark.parametrize(
     ("expectation", "fields"),
     [
-        ("raft: {leader_changes: 0}", {"network"}),
-        ("always: raft.term < 9", {"network"}),
-        ("eventually: services.web.running == 1", {"network", "pull", "start"}),
-        ("availability: {service: web, max_downtime: 9s}", {"network", "pull", "start", "listen"}),
+        ("raft: {leader_changes: 0}", set()),
+        ("always: raft.term < 9", set()),
+        ("eventually: services.web.running == 1", {"pull", "start"}),
+        ("availability: {service: web, max_downtime: 9s}", {"pull", "start", "listen"}),
     ],
 )
 def test_only_assumptions_that_can_bear_on_the_expectations_are_shown(expectation, fields):
@@ -109,7 +108,7 @@ def test_listen_bears_on_convergence_only_through_a_health_check():
 
 def test_images_that_started_only_before_time_0_are_left_to_the_result():
     run = simswarm.run(f"{PLAIN}{CONVERGES}begin: converged")
-    assert keys(run.assumptions) == {"cluster.network"}
+    assert not run.assumptions
     assert 'images["web"].pull=2s' in assumed(run)
 
 
@@ -125,19 +124,6 @@ def test_dependencies_are_declared_inferred_or_said_to_be_unknown(settings, call
     lines = simswarm.run(PLAIN + TRAFFIC, set=settings).assumption_lines()
     found = [line for line in lines if ".calls=" in line]
     assert found == [f"applications.web.calls={text}" for text in calls]
-
-
-@pytest.mark.parametrize(
-    ("web", "is_assumed"),
-    [
-        ({"needs": {"db": "exit"}}, True),
-        ({"needs": {"db": "exit"}, "needs_timeout": "5s"}, False),
-        ({"needs": {"db": "unhealthy"}}, False),
-    ],
-)
-def test_the_wait_for_a_containers_dependencies_is_an_assumption(web, is_assumed):
-    run = simswarm.run(PLAIN + CONVERGES, set={"applications.web": web})
-    assert ("applications.web.needs_timeout=5s" in run.assumption_lines()) == is_assumed
 
 
 def test_assumptions_about_nodes_are_shown_without_any_expectation():
@@ -162,7 +148,7 @@ def test_equal_assumptions_share_a_line():
         Assumption("cluster.node.boot", "5s"),
     ]
     others = ", ".join(f"a.b/app:{number}" for number in range(1, 7))
-    assert merge_assumption_lines(map(str, assumptions * 2)) == [
+    assert format_assumption_lines(assumptions * 2) == [
         f'images["a.b/app:0"].listen=2s, .pull=2s; also for {others} and 2 more',
         "applications.web.calls=[db] (A=db)",
         "cluster.node.boot=5s",
@@ -181,10 +167,12 @@ def test_a_quiet_pass_and_a_sweep_name_their_assumptions(tmp_path, monkeypatch, 
     (tmp_path / "plain.yaml").write_text(PLAIN + CONVERGES)
     line = 'assumed images["db:1"].pull=2s, .start=500ms; also for web\n'
     assert command(["run", "plain.yaml", "-q"]) == 0
-    assert "assumed: start-up times of 2 images" in capsys.readouterr().out
+    assert "assumed: start-up times;" in capsys.readouterr().out
     assert command(["run", "plain.yaml", "-v"]) == 0
     assert line in capsys.readouterr().out
     assert command(["sweep", "plain.yaml", "--seeds", "1..2"]) == 0
+    assert "assumed: start-up times;" in capsys.readouterr().out
+    assert command(["sweep", "plain.yaml", "--seeds", "1..2", "-v"]) == 0  # resumed
     assert line in capsys.readouterr().out
     assert command(["sweep", "plain.yaml", "--seeds", "1..2", "--format", "json"]) == 0  # resumed
     assert 'images["web"].pull=2s' in json.loads(capsys.readouterr().out)["assumptions"]

@@ -28,7 +28,7 @@ def test_the_crash_of_an_idle_worker_is_not_reported_as_a_recovery():
     run = run_event("crash: w1", replicas=3)
     (converged,) = run.expectations
     assert "stayed converged after the event (never disturbed up to 10.0 s)" in converged.message
-    (note,) = describe_run(run.result)
+    (note,) = describe_run(run)
     assert "`random(running(SERVICE))`" in note
     assert not any(line.text.endswith(": ") for line in Story().tell(run.records))
 
@@ -41,7 +41,7 @@ def test_services_that_were_hit_are_not_called_undisturbed(event, after):
     (converged,) = run.expectations
     assert converged.measured == 0
     assert "stayed converged" not in converged.message
-    assert describe_run(run.result) == []
+    assert describe_run(run) == []
 
 
 def test_convergence_names_the_node_that_registered_last():
@@ -77,7 +77,7 @@ def run_drain_after_update(drain_at, after, service="api"):
 def test_a_time_that_begins_during_an_earlier_update_says_so():
     run = run_drain_after_update("10s", "drain")
     assert "an earlier update of api was still in progress" in run.expectations[0].message
-    assert any("earlier update was still in progress" in note for note in describe_run(run.result))
+    assert any("the effects of another event" in note for note in describe_run(run))
 
 
 @pytest.mark.parametrize(
@@ -85,4 +85,5 @@ def test_a_time_that_begins_during_an_earlier_update_says_so():
 )
 def test_a_finished_unrelated_or_own_update_is_not_called_an_earlier_update(case):
     run = run_drain_after_update(*case)
-    assert "earlier update" not in str(run.result["expectations"]) + str(describe_run(run.result))
+    assert "earlier update" not in str(run.result["expectations"])
+    assert "another event" not in str(describe_run(run))

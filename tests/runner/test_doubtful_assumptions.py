@@ -51,12 +51,6 @@ def test_a_limit_that_hides_a_call_leaves_expectations_undecided():
     assert "web" in premise.message
 
 
-def test_without_expectations_a_limit_that_hides_a_call_gives_a_note():
-    run = simswarm.run(f"{HEAD}{write_events('DB_HOST=db')}x-inference-limit: 0\n")
-    assert run.verdict == "pass"
-    assert any("x-inference-limit" in warning for warning in run.result["warnings"])
-
-
 @pytest.mark.parametrize(("variable", "limit"), [("DB_HOST=db", 3), ("COLOR=red", 0)])
 def test_a_limit_that_hides_nothing_from_the_requests_is_harmless(variable, limit):
     run = simswarm.run(f"{HEAD}{EXPECT}{write_events(variable)}x-inference-limit: {limit}\n")

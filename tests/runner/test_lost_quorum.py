@@ -18,12 +18,12 @@ from simswarm.analysis.sweep.notes import describe_run
     ],
 )
 def test_a_lost_quorum_is_a_note_of_the_run_and_of_a_sweep(managers, fault, reason):
-    result = simswarm.run(f"""
+    run = simswarm.run(f"""
 simswarm: 1
 cluster: {{managers: {managers}, workers: 0}}
 events: [{{at: 1s, {fault}}}]
 until: 60s
-""").result
+""")
     expected = [f"no quorum at the end: {reason}"] if reason else []
-    for notes in (result["warnings"], describe_run(result)):
+    for notes in (run.result["warnings"], describe_run(run)):
         assert [note for note in notes if note.startswith("no quorum")] == expected

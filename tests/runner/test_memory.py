@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.cli.assumptions import format_assumptions
+from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.story import Story
 from simswarm.report.task_path.follower import TaskPaths
 from simswarm.report.viewer.tracks import MemoryView, Tracks
@@ -286,9 +286,7 @@ def test_a_note_predicts_a_kill_after_the_end_of_the_run(final, flags, words):
     assert len(notes) == (words is not None)
     assert all(f"a.1 on m1 would be killed {words}" in note for note in notes)
     assert all("`until: 7m`" in note for note in notes)
-    summary = "".join(format_assumptions(done.assumptions, verbose=False))
-    assert ("memory leak" in summary) == (words is not None)
-    assert ("model.memory_leak" in str(done.result["model"]["assumptions"])) == (words is not None)
+    assert any("memory leak" in note for note in describe_run(done)) == (words is not None)
 
 
 @pytest.mark.slow

@@ -50,7 +50,7 @@ def steps(done, step: str) -> dict[str, int]:
 )
 def test_every_node_is_rebooted_empty_and_alone(cluster, service):
     done = simswarm.run(text(cluster, service, more='images: {"web:1": {stop: 8s}}'))
-    assert (done.verdict, done.result["warnings"][1:]) == ("pass", [])
+    assert (done.verdict, done.result["warnings"]) == ("pass", [])
     nodes = done.result["nodes"]
     assert list(steps(done, "done")) == list(nodes)
     assert {(node["status"], node["availability"]) for node in nodes.values()} == {
@@ -96,7 +96,7 @@ def test_a_node_gets_its_former_availability_and_a_dead_one_is_left_out():
     assert [nodes[name]["availability"] for name in nodes] == ["active", "drain", "pause", "active"]
     assert list(steps(done, "done")) == ["w1", "w2"]
     assert not nodes["w3"]["up"]
-    assert "the patch skipped w3, which was down" in done.result["warnings"]
+    assert any("w3 is down, and is skipped" in line for line in done.story())
 
 
 def test_a_task_that_cannot_be_placed_stops_the_patch_and_fails_the_run():

@@ -42,7 +42,6 @@ def test_an_idle_pool_fails_the_next_request_and_the_default_is_named():
         "(the load balancer forgot it after 15 idle minutes)"
     }
     assert flow_of(done)["failed"] == 1
-    assert "applications.web.retries=0" in str(done.result["model"]["assumptions"])
 
 
 @pytest.mark.slow

@@ -124,7 +124,6 @@ expect:
         )
     )
     assert run.result["verdict"] == "pass", run.result["expectations"]
-    assert any("web:1 could not be accessed" in text for text in run.result["warnings"])
 
 
 def test_a_push_keeps_the_settings_of_its_tag_but_not_its_faults():

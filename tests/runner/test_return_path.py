@@ -7,10 +7,9 @@ from typing import Any
 
 import pytest
 
-from simswarm.cli.assumptions import format_assumptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.scenario.assumptions import ARP_CACHE, Assumption
+from simswarm.scenario.assumptions import ARP_CACHE, Assumption, format_assumption_report
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
@@ -82,8 +81,8 @@ def test_a_response_through_the_arp_entry_of_another_task_is_an_assumption():
     done = run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}])
     (assumption,) = list_arp_assumptions(done)
     assert "web" in assumption.reason
-    (summary,) = format_assumptions(done.assumptions, verbose=False)
-    assert summary.startswith("assumed: a shared ARP cache (optimistic), ")
+    (summary,) = format_assumption_report(done.assumptions, verbose=False)
+    assert "a shared ARP cache (optimistic)" in summary
 
 
 @pytest.mark.slow

@@ -48,7 +48,7 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             f"deploy: {{mode: global, {ONCE}}}",
             "",
             EXITS,
-            "has no running task on .*web.m1 has failed.*neither restarts",
+            "runs 0 of 2 tasks at the end: web.m1 has failed",
         ),
         (f"deploy: {{mode: replicated-job, {ONCE}}}", "", EXITS, "has completed 0 of 1 task "),
         ("healthcheck: {test: x, interval: 1s}", "", "{healthy: never}", r".*\(unhealthy\)"),

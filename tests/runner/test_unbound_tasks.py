@@ -7,10 +7,10 @@ import pytest
 import simswarm
 from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.task_path.text import explain_task_path
-from simswarm.runner.state.unbound_tasks import UNBOUND_TASKS
 
 pytestmark = pytest.mark.slow
 
+UNBOUND_TASKS = "running tasks were missing from DNS and the load balancer at the end"
 SCENARIO = """
 simswarm: 1
 begin: converged
@@ -49,14 +49,14 @@ def test_min_counts_a_healthy_unbound_task_and_the_run_notes_it(run):
     (note,) = (note for note in run.result["warnings"] if note.startswith(UNBOUND_TASKS))
     assert "(t.1)" in note
     assert "service update --force t" in note
-    assert UNBOUND_TASKS in describe_run(run.result)
+    assert UNBOUND_TASKS in describe_run(run)
 
 
 def test_a_forced_update_removes_the_note():
     remedy = "  - {at: 60s, docker: service update --detach --force t}"
     run = simswarm.run(SCENARIO + INTERRUPTED_START + remedy)
     assert list(run.trace.records("task.unbound"))
-    assert UNBOUND_TASKS not in describe_run(run.result)
+    assert UNBOUND_TASKS not in describe_run(run)
 
 
 def test_the_path_of_the_task_mentions_the_interrupted_start(run):

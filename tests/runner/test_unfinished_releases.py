@@ -22,15 +22,6 @@ until: 40s
     assert "no node is up" not in "\n".join(map(str, run.story_lines()))
 
 
-def test_a_rollback_that_is_still_in_progress_gets_a_note():
-    run = simswarm.run(f"""{BROKEN_RELEASE}
-events: [{{at: 1s, update: {{service: web, image: "web:2"}}}}, {{at: 20s, rollback: web}}]
-until: 21s
-""")
-
-    assert "the rollback of web hadn't finished at the end" in run.result["warnings"]
-
-
 def test_counts_on_either_side_of_their_bounds_fail_for_different_causes():
     run = simswarm.run(f"""{BROKEN_RELEASE}
 expect: [running: {{service: web, exactly: 0}}, running: {{service: web, exactly: 2}}]

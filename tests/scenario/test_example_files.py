@@ -77,7 +77,7 @@ def test_leader_crash_loads_with_its_intended_meaning():
     assert [machine.zone for machine in scenario.cluster.machines] == [*"abc", *"abcab"]
     assert [event.line for event in scenario.events] == [7, 8, 9]
     assert [one.line for one in scenario.expect] == [11, 12, 13, 14]
-    assert len(scenario.warnings) == 1
+    assert not scenario.warnings
 
 
 def test_the_stack_of_leader_crash_becomes_services():

@@ -203,9 +203,8 @@ def test_networks_and_ports_are_kept_and_reported_once():
         "b: {image: 'b:1', ports: ['80:80']}}, networks: {n: {}}}\n"
     )
     scenario = load_scenario(text)
-    assert len(scenario.warnings) == 1
+    assert not scenario.warnings
     assert [problem.code for problem in check(text)] == ["W220"]
-    assert load_scenario("simswarm: 1\nname: x\n").warnings == ()
 
 
 def test_a_stack_file_is_checked_by_itself_but_is_no_scenario():

@@ -16,7 +16,7 @@ from simswarm.analysis.audit.services.lifetime import runs_migration
 from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.storage import format_directory
-from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.scenario.assumptions import Assumption, format_assumption_lines
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.proxies import detect_proxy_program
@@ -59,7 +59,7 @@ def list_input_assumptions(setup: Setup, excluded: Mapping[str, str]) -> Iterato
     if absent := [name for name, found in audit_input.inspected_images.items() if not found]:
         yield f"not on the local engine, so their settings are assumed: {', '.join(absent)}"
     settings = (setting for setting in audit_input.assumptions if not _is_external_object(setting))
-    yield from merge_assumption_lines(map(str, settings))
+    yield from format_assumption_lines(settings)
     if constraints := _list_ineffective_exclusions(setup):
         yield f"{', '.join(constraints)} excludes no node, so fewer real nodes may be eligible"
     known = [name for name, profile in setup.profiles.items() if profile.is_start_time_known]
@@ -203,7 +203,7 @@ def _list_ineffective_exclusions(setup: Setup) -> list[str]:
 
 
 def _is_external_object(assumption: Assumption) -> bool:
-    return assumption.key.startswith("cluster.existing.")
+    return assumption.path[:2] == ["cluster", "existing"]
 
 
 def _lacks_initial_password(profile: Profile) -> bool:

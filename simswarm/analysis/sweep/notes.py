@@ -15,18 +15,22 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.files.userfiles import open_file
-from simswarm.runner.expectations.availability import DOWN_AT_END, DOWN_AT_WINDOW_END
 from simswarm.runner.journal import Journal, Row
-from simswarm.runner.state.lost_quorum import NO_QUORUM_AT_END
-from simswarm.runner.state.stalled_store import STORE_STALLED
-from simswarm.runner.state.unbound_tasks import UNBOUND_TASKS
+from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.variables import describe_unused_variable, find_used_variables
-from simswarm.scenario.model import Scenario
-from simswarm.scenario.text.settings import split_path
+from simswarm.scenario.model import Scenario, actions
+from simswarm.scenario.text.settings import find_equivalent_path, split_path
 from simswarm.swarm.base.words import plural
 
 _BEGIN_FAILED = "`begin: converged` failed"
+_TARGETS = "a fault can target `leader` or `random(running(SERVICE))`"
+_SUMMARIES = {
+    "stalled-store": "the leader's store stalled",
+    "memory-leak": "a memory leak would have killed a container after the end",
+    "unbound-tasks": "running tasks were missing from DNS and the load balancer at the end",
+}
+"""The remarks of a run that a sweep counts, by code, without the details of one run."""
 _FAILED_UPDATE_STATES = {
     "paused": "was paused",
     "rollback_started": "was being rolled back",
@@ -58,50 +62,58 @@ def format_unused_setting_warnings(
     return warnings
 
 
-def describe_run(result: Mapping[str, Any]) -> list[str]:
-    """Return notes on a failed start, a lost quorum, misleading times, updates and stuck tasks."""
-    notes = []
-    if find_begin_failure(result) is not None:
+def describe_replaced_settings(scenario: Scenario, paths: Sequence[str]) -> list[str]:
+    """Return a warning for each grid path into a service that a `deploy` event replaces."""
+    warnings = []
+    for path in paths:
+        match split_path(path):
+            case ["stack", "services", service, *setting] | [
+                "stack",
+                _,
+                "services",
+                service,
+                *setting,
+            ]:
+                below = ".".join(["services", service, *setting])
+            case _:
+                continue
+        for index, event in enumerate(scenario.events):
+            deploy = event.action
+            # A named deploy creates other services, because their names have a prefix.
+            if not isinstance(deploy, actions.Deploy) or deploy.name is not None:
+                continue
+            if all(spec.name != service for spec in deploy.stack.services):
+                continue
+            prefix = f"events.{event.id or index}.deploy"
+            spellings = (f"{prefix}.stack.{below}", f"{prefix}.{below}")
+            if not any(find_equivalent_path(spelling, paths) for spelling in spellings):
+                warnings.append(
+                    f"{path} applies only until the event '{event.id or index}' deploys its own "
+                    f"stack; to change that stack, vary {spellings[0]}"
+                )
+    return warnings
+
+
+def describe_run(run: Run) -> list[str]:
+    """Return the notes on a run of a sweep. Runs with the same cause get the same words."""
+    notes = [f"{premise.name} didn't go as written" for premise in run.unmet_premises[:1]]
+    if find_begin_failure(run.result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
-    notes += [warning for warning in result["warnings"] if warning.startswith(NO_QUORUM_AT_END)]
-    notes += [
-        note
-        for note in (STORE_STALLED, UNBOUND_TASKS)
-        if any(warning.startswith(note) for warning in result["warnings"])
-    ]
-    notes += [
-        f"the time of '{expectation['name']}' skips an earlier convergence, "
-        "whose `stable` period was interrupted"
-        for expectation in result["expectations"]
-        if expectation.get("interrupted")
-    ]
-    notes += [
-        f"'{expectation['name']}' measured no recovery (a node fault can target "
-        "`random(running(SERVICE))`): the services stayed converged after the event"
-        for expectation in result["expectations"]
-        if expectation.get("undisturbed")
-    ]
-    notes += [
-        f"the time of '{expectation['name']}' may not be due to its event alone: "
-        "an earlier update was still in progress"
-        for expectation in result["expectations"]
-        if expectation.get("overlaps_update")
-    ]
-    notes += [
-        f"'{expectation['name']}' counts as 0 s because no election was needed"
-        for expectation in result["expectations"]
-        if expectation["kind"] == "leader_elected"
-        and expectation["verdict"] == "pass"
-        and expectation["measured"] is None
-    ]
-    notes += [
-        f"'{expectation['name']}' covers only part of an outage: the service was {remark}"
-        for expectation in result["expectations"]
-        for remark in (DOWN_AT_END, DOWN_AT_WINDOW_END)
-        if remark in expectation["message"]
-    ]
-    notes += describe_failed_updates(result)
-    for name, service in result["services"].items():
+    notes += [remark.message for remark in run.remarks if remark.code == "no-quorum"]
+    codes = {remark.code for remark in run.remarks}
+    notes += [summary for code, summary in _SUMMARIES.items() if code in codes]
+    for result in run.expectations:
+        if result.interrupted or result.overlaps_update:
+            notes.append(f"the time of '{result.name}' may include the effects of another event")
+        has_passed = result.verdict == "pass"
+        needed_no_election = (
+            result.kind == "leader_elected" and has_passed and result.measured is None
+        )
+        if result.undisturbed or needed_no_election:
+            notes.append(f"'{result.name}' measured no recovery ({_TARGETS}) and counts as 0 s")
+    for name, service in run.result["services"].items():
+        if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
+            notes.append(f"the update of {name} {failure}")
         reasons = {
             task["error"]
             for task in service["tasks"]
@@ -111,15 +123,6 @@ def describe_run(result: Mapping[str, Any]) -> list[str]:
             f"{name} ended with unschedulable tasks: '{reason}'" for reason in sorted(reasons)
         ]
     return notes
-
-
-def describe_failed_updates(result: Mapping[str, Any]) -> list[str]:
-    """Return a note for each service whose last update was paused or rolled back."""
-    return [
-        f"the update of {name} {failure}"
-        for name, service in result["services"].items()
-        if (failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]))
-    ]
 
 
 def find_begin_failure(result: Mapping[str, Any]) -> str | None:
@@ -156,16 +159,6 @@ def read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:
                 case {"notes": _}:
                     raise ValueError("a line has invalid notes")
     return notes_by_run
-
-
-def summarize_unmet_premises(rows: Iterable[Row]) -> list[str]:
-    """Return a note if the times of some runs were measured although an event didn't happen."""
-    errors = [str(row["error"]) for row in rows if row.get("error")]
-    errors = [error for error in errors if not error.startswith(_BEGIN_FAILED)]
-    if not errors:
-        return []
-    name, _, _ = errors[0].partition(":")
-    return [f"{plural(len(errors), 'run')} didn't go as written ({name}); see `error` in runs.csv"]
 
 
 def summarize_notes(rows: Iterable[Row]) -> list[str]:

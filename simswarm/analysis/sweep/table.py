@@ -20,8 +20,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from simswarm.analysis.sweep.axes import Axis, build_axis, is_unlimited_at_zero
-from simswarm.analysis.sweep.ineffective import describe_ineffective_settings
-from simswarm.analysis.sweep.notes import summarize_notes, summarize_unmet_premises
+from simswarm.analysis.sweep.notes import summarize_notes
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
 from simswarm.report.figure import Drawing, add_legend_notes
@@ -34,7 +33,7 @@ from simswarm.report.sample import (
     ecdf,
 )
 from simswarm.runner.journal import Row
-from simswarm.scenario.assumptions import merge_assumption_lines
+from simswarm.scenario.assumptions import format_assumption_lines
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.scenario.text.settings import find_equivalent_path
@@ -273,7 +272,7 @@ class Table:
         }
 
     def list_notes(self, paths: Sequence[str]) -> list[str]:
-        """Return the notes of a figure: pooled and ineffective settings, and each cell's notes.
+        """Return the notes of a figure: pooled settings, and each cell's notes.
 
         Args:
             paths: The grid paths that the figure distinguishes.
@@ -286,10 +285,9 @@ class Table:
             if path not in paths and len(values) > 1:
                 pooled.append(f"{path} ({', '.join(values)})")
         notes = [f"each curve is pooled over {' and '.join(pooled)}"] if pooled else []
-        notes += describe_ineffective_settings(self._rows, self.grid, self.measures)
         notes += self._warnings
         for label, rows in _group_rows(self._rows, self.grid).items():
-            own = [*summarize_unmet_premises(rows), *summarize_notes(rows)]
+            own = summarize_notes(rows)
             notes += [f"{label}: {note}" if self.grid else note for note in own]
         return notes
 
@@ -360,11 +358,9 @@ class Table:
             lines.append(f"{label}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).summary}" for name in self.measures]
             lines += [f"    note: {note}" for note in summarize_notes(rows)]
-        ineffective = describe_ineffective_settings(self._rows, self.grid, self.measures)
-        lines += [f"note: {note}" for note in ineffective]
         lines += build_censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [
-            f"assumed {line}" for line in merge_assumption_lines(collect_assumptions(self._rows))
+            f"assumed {line}" for line in format_assumption_lines(collect_assumptions(self._rows))
         ]
         return "\n".join([*lines, f"columns: {', '.join(self.columns)}"])
 

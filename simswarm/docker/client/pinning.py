@@ -38,7 +38,7 @@ def pin_image(
     if registry is not None and is_image_name(image):
         digest = registry(image)
         if digest is None:
-            warning = StderrWarning(NOT_PINNED.format(image), unpinned_image=image)
+            warning = StderrWarning(NOT_PINNED.format(image))
         elif "@" not in image:
             image = f"{image}@{digest}"
     container = replace(spec.task.container, image=image)

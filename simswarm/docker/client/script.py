@@ -35,8 +35,6 @@ class StderrWarning(Value, frozen=True):
     """A warning that a running docker command yields, to be printed on stderr."""
 
     text: str
-    unpinned_image: str = ""
-    """The image whose digest couldn't be looked up, if the warning is about that."""
 
 
 class NoEffect(Value, frozen=True):
@@ -60,7 +58,6 @@ class Done(Value, frozen=True):
     error: str
     warnings: str = ""
     """The warnings that the command printed on stderr while it ran."""
-    unpinned_images: tuple[str, ...] = ()
     no_effect: str = ""
     """The reason of the first `NoEffect` that the command yielded."""
 
@@ -116,8 +113,7 @@ class Conversation:
         except BadTemplate as wrong:
             output, error = "", format_template_error(wrong)
         printed = "\n".join(warning.text for warning in self._warnings)
-        images = dict.fromkeys(warning.unpinned_image for warning in self._warnings)
-        return Done(output, error, printed, tuple(filter(None, images)), self._no_effect)
+        return Done(output, error, printed, self._no_effect)
 
 
 def conversation(script: Callable[P, Script[str]]) -> Callable[P, Conversation]:

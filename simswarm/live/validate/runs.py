@@ -126,22 +126,17 @@ def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
         lost=str(result["live"].get("undecided") or ""),
         faults=tuple((fault["t"], str(fault["text"])) for fault in faults),
         stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
-        deviations=_list_scenario_deviations(bundle, history),
+        deviations=_list_scenario_deviations(bundle),
         round_trips=tuple(float(seconds) for trip in trips for seconds in trip["seconds"]),
         lost_trips=sum(int(trip["lost"]) for trip in trips),
         load=float(bundle.meta.get("load") or 0),
     )
 
 
-def _list_scenario_deviations(bundle: Bundle, history: History) -> tuple[str, ...]:
-    """Return a run's warnings about unsupported scenario features, except the stub warning."""
-    # Imported here, because the workers that simulate seeds need nothing of live runs.
-    from simswarm.live.options import LiveOptions
-    from simswarm.live.support import list_live_warnings
-
-    options = LiveOptions("docker" if history.source == "docker" else "simswarm")
-    possible = list_live_warnings(load_locked(bundle.lock), options, [])
-    return tuple(text for text in bundle.result["warnings"] if text in possible)
+def _list_scenario_deviations(bundle: Bundle) -> tuple[str, ...]:
+    """Return a run's notes on the parts of its scenario that a live swarm doesn't support."""
+    remarks = bundle.result.get("remarks", ())
+    return tuple(remark["message"] for remark in remarks if remark["code"] == "live-deviation")
 
 
 def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:

@@ -18,7 +18,6 @@ from html import escape
 from pathlib import Path
 
 from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
-from simswarm.scenario.assumptions import merge_assumption_lines
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
 
@@ -189,7 +188,7 @@ def _render_heading(heading: Heading) -> str:
         )
         details += [
             f'<b class="assumed">assumed</b> <code>{escape_html(line)}</code>'
-            for line in merge_assumption_lines(heading.assumptions)
+            for line in heading.assumptions
         ]
     if details:
         parts.append(

@@ -47,8 +47,6 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
 NO_CAPACITY = "no capacity is set, so latency doesn't depend on load"
-DOWN_AT_END = "still down at the end"
-DOWN_AT_WINDOW_END = "still down when the window ended"
 
 
 class Measurement(NamedTuple):
@@ -278,13 +276,6 @@ class AvailabilityChecker(AlwaysChecker):
             "its downtime depends on where its clients are; add `traffic` to measure it"
         )
 
-    def has_failures_without_downtime(self) -> bool:
-        """Return True if requests have failed in the window, but `max_downtime` measured zero."""
-        limit, flows = self.check.max_downtime, self._evaluated_flows
-        if limit is None or self._measure_longest_downtime(limit, flows).measured:
-            return False
-        return any(flow.log.failed(self._period) for flow in flows)
-
     def explain_insufficient_data(self) -> str:
         """Explain why the requests are insufficient for a verdict; empty if they suffice."""
         flows = self._evaluated_flows
@@ -371,7 +362,7 @@ class AvailabilityChecker(AlwaysChecker):
         outcome = super().outcome()
         if self._is_down_at_end and isinstance(self.measured, float):
             if self.check.max_downtime is not None:
-                outcome = replace(outcome, message=f"{outcome.message}; {DOWN_AT_END}")
+                outcome = replace(outcome, message=f"{outcome.message}; still down at the end")
             if self.check.measures_downtime:
                 return replace(outcome, waited=self.measured)
         if self.verdict == "fail" and isinstance(self.measured, float) and self._may_be_longer():
@@ -396,7 +387,7 @@ class AvailabilityChecker(AlwaysChecker):
             monitored.failures.is_ongoing(self._period[1], monitored.flow.timeout)
             for monitored in self._evaluated_flows
         ):
-            return replace(outcome, message=f"{outcome.message}; {DOWN_AT_WINDOW_END}")
+            return replace(outcome, message=f"{outcome.message}; still down when the window ended")
         return outcome
 
     def _may_be_longer(self) -> bool:

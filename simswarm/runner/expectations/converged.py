@@ -28,7 +28,7 @@ from simswarm.runner.expectations.checker import (
 from simswarm.runner.expectations.missed_deadline import add_waits
 from simswarm.runner.expectations.rounding import format_seconds_near_limit
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.shortages import NOT_RESTARTED, explain_forgotten_tasks
+from simswarm.runner.state.shortages import explain_forgotten_tasks
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import Wait, find_service_wait
@@ -178,7 +178,10 @@ class StabilityTracker:
         """Return a remark for each global service that has converged without some of its nodes."""
         services = self._get_selected_services() or ()
         remarks = map(self._view.committed.describe_abandoned_nodes, services)
-        return [f"{remark} ({NOT_RESTARTED})" for remark in remarks if remark]
+        reason = (
+            "under its restart policy, Swarm neither restarts such a task nor counts it as desired"
+        )
+        return [f"{remark} ({reason})" for remark in remarks if remark]
 
     def list_updating_services(self) -> list[str]:
         """Return the names of the tracked services with an update or a rollback in progress."""

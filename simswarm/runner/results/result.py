@@ -9,7 +9,7 @@ Verdicts are computed in `runner/expectations/`, and `bundle.py` stores the resu
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Any, TypeAlias
 
 import msgspec
@@ -17,19 +17,17 @@ import msgspec
 from simswarm.check.invariant import Invariant
 from simswarm.docker.update_states import format_update_state
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
-from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.model_version import MODEL_VERSION as MODEL_VERSION
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import STATE_NAMES
-from simswarm.swarm.model.specs import ServiceSpec, format_mode
-from simswarm.swarm.model.versions import is_at_least
+from simswarm.swarm.model.specs import format_mode
 
 Json: TypeAlias = dict[str, Any]
 
@@ -42,7 +40,7 @@ def seconds(instant: Instant | None) -> float | None:
 def compute_overall_verdict(
     expectations: Sequence[ExpectationResult],
     invariants: Sequence[Invariant],
-    unmet: Sequence[UnmetPremise],
+    remarks: Sequence[Remark],
 ) -> Verdict:
     """Return the overall verdict of a run.
 
@@ -52,7 +50,8 @@ def compute_overall_verdict(
     verdicts = [outcome.verdict for outcome in expectations]
     if "fail" in verdicts or any(invariant.violations for invariant in invariants):
         return "fail"
-    if unmet or "undecided" in verdicts or any(invariant.stopped for invariant in invariants):
+    is_unmet = any(remark.effect == "undecided" for remark in remarks)
+    if is_unmet or "undecided" in verdicts or any(invariant.stopped for invariant in invariants):
         return "undecided"
     return "pass"
 
@@ -242,29 +241,6 @@ NOT_MODELLED = (
     "CPU use of containers, and memory use that isn't declared",
 )
 """The main limitations of the model. The model card repeats these and lists more."""
-
-
-GOSSIP_OF_28 = (
-    "gossip is modelled on Docker Engine 28; Engine 29 has fixed some of its bugs and has others, "
-    "so it can lose fewer or more DNS records and requests than this run"
-)
-
-
-def build_gossip_warnings(scenario: Scenario) -> list[str]:
-    """Return a warning that gossip models Engine 28, if it is used with a later Engine."""
-    cluster = scenario.cluster
-    return [GOSSIP_OF_28] if cluster.gossip and is_at_least(cluster.engine, (29,)) else []
-
-
-def build_volume_driver_warnings(services: Iterable[ServiceSpec]) -> list[str]:
-    """Return a warning for each volume plugin in use, since it is assumed to be on every node."""
-    mounts = (mount for spec in services for mount in spec.task.container.mounts)
-    drivers = (label(mount.options, "driver") for mount in mounts if mount.kind == "volume")
-    return [
-        f"the volume driver {driver} is assumed to be on every node; without it, tasks stay pending"
-        for driver in dict.fromkeys(drivers)
-        if driver not in (None, "", "local")
-    ]
 
 
 def serialize_model_notes(scenario: Scenario, assumptions: Sequence[Assumption]) -> Json:

@@ -21,7 +21,6 @@ from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.files.userfiles import refuse_overwriting_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
-from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
 from simswarm.runner.results.recorded_digest import (
     RecordedDigest,
@@ -29,7 +28,9 @@ from simswarm.runner.results.recorded_digest import (
     format_digest_lines,
 )
 from simswarm.runner.results.result import MODEL_VERSION, Json
-from simswarm.scenario.assumptions import Assumption, merge_assumption_lines
+from simswarm.runner.verdict.premises import UnmetPremise
+from simswarm.runner.verdict.remark import Remark
+from simswarm.scenario.assumptions import Assumption, format_assumption_lines
 from simswarm.scenario.grammar.targets import Named, find_name_in_two_groups
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Cluster, Event, Scenario
@@ -133,8 +134,8 @@ class Run:
     """The command line that repeats the run, if it is known."""
     recorded_digest: RecordedDigest | None = None
     """The comparison with the scenario's `x-digest`, if it has one."""
-    assumptions: Sequence[Assumption] = ()
-    """The assumptions that can affect the verdict. `result` lists all that the run used."""
+    remarks: Sequence[Remark] = ()
+    """The unmet premises, notes and assumptions, each with a `code`, `effect` and `message`."""
     failed_events: frozenset[int] = frozenset()
     """The indexes of the events that didn't take effect, whether or not that was intended."""
 
@@ -190,9 +191,14 @@ class Run:
         """
         return str(self.result.get("live", {}).get("undecided") or "")
 
+    @property
+    def assumptions(self) -> list[Assumption]:
+        """The assumptions that can affect the verdict. `result` lists all that the run used."""
+        return [remark.details for remark in self.remarks if isinstance(remark.details, Assumption)]
+
     def assumption_lines(self) -> list[str]:
         """Return a short summary of the assumptions that can affect the verdict, as lines."""
-        return merge_assumption_lines(map(str, self.assumptions))
+        return format_assumption_lines(self.assumptions)
 
     def story_lines(self) -> list[Line]:
         """Return the lines of the run's narrative summary, each with its time and cause."""

@@ -15,7 +15,15 @@ from simswarm.runner.results.bundle import META, RESULT, TRACE, VIEWS, Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
 from simswarm.runner.results.run import Run
 
-_NOT_REPEATABLE = ("bundle", "model_version", "recorded_digest", "simswarm", "timing", "warnings")
+_NOT_REPEATABLE = (
+    "bundle",
+    "model_version",
+    "recorded_digest",
+    "remarks",
+    "simswarm",
+    "timing",
+    "warnings",
+)
 """Keys of a result that depend on the installation, or on files that the bundle doesn't contain."""
 _LINE_NUMBER = re.compile(r"\bline \d+")
 

@@ -2,7 +2,7 @@
 
 The log stores what happened, whether or not it was intended; `may_fail` is applied by its readers:
 
-    find_failures          the verdict (`runner/premises.py`), and recordings
+    find_failures          the verdict (`runner/verdict/premises.py`), and recordings
     find_known_failures    callers that act on a running swarm: `Cluster`, `serve` and `play`
     explain_no_effect      the expectations that refer to an event (`expectations/monitor.py`)
 """

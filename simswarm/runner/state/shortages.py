@@ -17,37 +17,6 @@ ENDED = {
     TaskState.REJECTED: "was rejected",
 }
 """Descriptions of the states in which a task terminated without a shutdown request."""
-NOT_RESTARTED = (
-    "under its restart policy, Swarm neither restarts such a task nor counts it as desired"
-)
-
-
-def format_shortage_notes(view: ClusterView, trace: Iterable[TraceRecord]) -> list[str]:
-    """Return a note for each service that is short of tasks at the end of a run."""
-    notes, committed = [], view.committed
-    for name, (summary, reason) in find_shortages(view, trace).items():
-        if abandoned := committed.describe_abandoned_nodes(committed.services_by_name[name]):
-            notes.append(f"{abandoned} at the end: {reason}; {NOT_RESTARTED}")
-        else:
-            notes.append(f"{summary} at the end: {reason}")
-    return notes
-
-
-def format_unfinished_update_notes(view: ClusterView) -> list[str]:
-    """Return a note for each rollback in progress, and each update that waits for a node."""
-    notes = []
-    for name, service in sorted(view.committed.services_by_name.items()):
-        is_rollback = service.update_outcome == "rollback_started"
-        unplaced = [
-            f": {format_name(view, service, task)} {describe_state(view, task, {})}"
-            for task in service.tasks.values()
-            if task.status.state is TaskState.PENDING and task.status.error
-            if task.desired_state <= TaskState.RUNNING
-        ]
-        if is_rollback or (service.updating and unplaced):
-            kind = "rollback" if is_rollback else "update"
-            notes.append(f"the {kind} of {name} hadn't finished at the end{''.join(unplaced[:1])}")
-    return notes
 
 
 def find_shortages(view: ClusterView, trace: Iterable[TraceRecord]) -> dict[str, tuple[str, str]]:

@@ -65,7 +65,6 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.swarm.model.versions import get_version_rules
 
-NO_EFFECT = "without `traffic`, no requests are simulated on the networks and ports"
 ON_SWITCHES = filter_action_keys(lambda action: "switches" in action.involves)
 
 
@@ -101,9 +100,7 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
                 yield stack.document.problem("W209", message, path, hint, key=True)
     for index, event in enumerate(scenario.events):
         yield from _lint_event(reading, event, ("events", index, event.verb), nodes)
-    if NO_EFFECT in scenario.warnings:
-        where: Path = ("stack",) if reading.value(("stack",)) is not reading.data else ("events",)
-        yield problem("W220", NO_EFFECT, where, key=True)
+    yield from _lint_networks_without_requests(reading)
     for warning, name in scenario.origin.file_warnings.items():
         yield problem("W214", warning, reading.find_position(name, ()))
     yield from lint_external_resources(reading.stacks, scenario)
@@ -173,6 +170,22 @@ def _lint_unused_images(reading: Reading) -> Iterator[Problem]:
         for name, path, hint in find_unused_images(reading.scenario):
             message = f"no service runs the image '{name}'"
             yield reading.document.problem("W222", message, path, hint, key=True)
+
+
+def _lint_networks_without_requests(reading: Reading) -> Iterator[Problem]:
+    scenario = reading.scenario
+    if scenario.traffic or scenario.applications:
+        return
+    if any(event.request is not None for event in scenario.events):
+        return
+    if any(
+        stack.config.networks
+        or any(service.ports or service.networks for service in stack.config.services)
+        for stack in reading.stacks
+    ):
+        where: Path = ("stack",) if reading.value(("stack",)) is not reading.data else ("events",)
+        message = "without `traffic`, no requests are simulated on the networks and ports"
+        yield reading.document.problem("W220", message, where, key=True)
 
 
 def format_unused_image_warnings(scenario: Scenario) -> dict[str, str]:

@@ -40,7 +40,6 @@ from simswarm.scenario.loading.containers import lint_containers
 from simswarm.scenario.loading.ignored_settings import lint_ignored_settings
 from simswarm.scenario.loading.known_programs import lint_known_programs
 from simswarm.scenario.loading.lint import (
-    NO_EFFECT,
     lint_external_resources,
     lint_scenario,
     lint_services,
@@ -564,12 +563,8 @@ class _Loader:
 
     def _attach_source_locations(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._read_document.file
-        has_requests = scenario.traffic or scenario.applications
-        has_request_events = any(event.request is not None for event in scenario.events)
-        has_no_effect = stacks.uses_networks and not (has_requests or has_request_events)
-        warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
         document = None if scenario.hunt is None else self._read_document
-        scenario._origin = Origin(file, 1, warnings, document=document)
+        scenario._origin = Origin(file, 1, tuple(stacks.remarks), document=document)
         parts: Sequence[tuple[str, Sequence[Any]]] = (
             ("events", scenario.events),
             ("expect", scenario.expect),

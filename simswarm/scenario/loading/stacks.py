@@ -84,15 +84,6 @@ class StackReader:
         self.remarks: list[str] = []
         """Remarks on variables that look like secrets, and whose values a stack needs."""
 
-    @property
-    def uses_networks(self) -> bool:
-        """True if any stack has networks or ports."""
-        return any(
-            stack.config.networks
-            or any(service.ports or service.networks for service in stack.config.services)
-            for stack in self.read
-        )
-
     def use_stdin(self, text: str) -> None:
         """Set the content of the stack file `-`, which stands for standard input."""
         self._stdin = text

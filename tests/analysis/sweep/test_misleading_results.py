@@ -110,32 +110,9 @@ def test_a_cell_whose_update_was_rolled_back_gets_a_note(tmp_path, monkeypatch, 
 @pytest.mark.slow
 def test_a_run_that_needed_no_election_gets_a_note():
     (note,) = sweep_row(ELECTION, "leader_elected", until="30s")["notes"]
-    assert "no election was needed" in note
+    assert "measured no recovery" in note
     crash = {"events.fault.crash": "leader"}
     assert "notes" not in sweep_row(ELECTION, "leader_elected", until="30s", **crash)
-
-
-@pytest.mark.parametrize("traffic", [[], [{"name": "users", "to": "web", "rate": "2/s"}]])
-@pytest.mark.parametrize(
-    ("until", "during", "endings"),
-    [
-        ("9s", "0s..end", ["still down at the end"]),
-        ("30s", "0s..9s", ["still down when the window ended"]),
-        ("30s", "0s..29s", []),
-    ],
-)
-def test_an_outage_that_is_cut_short_gets_a_note(traffic, until, during, endings):
-    recovery = [] if until == "9s" else [{"at": "10s", "scale": {"web": 1}}]
-    row = sweep_row(
-        WEB,
-        "availability",
-        traffic=traffic,
-        events=[{"at": "0s", "scale": {"web": 0}}, *recovery],
-        expect=[{"availability": {"service": "web", "max_downtime": "60s", "during": during}}],
-        until=until,
-    )
-    assert row["verdict"] == "pass"
-    assert [note.partition("the service was ")[2] for note in row.get("notes", [])] == endings
 
 
 @pytest.mark.slow

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.runner.results.result import GOSSIP_OF_28
 from simswarm.swarm.base.errors import SimswarmError
 
 CONTAINER = ".Spec.TaskTemplate.ContainerSpec"
@@ -74,4 +73,4 @@ def test_a_missing_env_file_is_named_before_another_mistake():
 )
 def test_a_run_says_that_the_gossip_of_29_is_that_of_28(engine, gossip, is_said):
     swarm = simswarm.Cluster(1, 0, engine=engine, gossip=gossip)
-    assert (GOSSIP_OF_28 in swarm._runner._collect_warnings()) == is_said
+    assert ("gossip-version" in [remark.code for remark in swarm._runner.list_remarks()]) == is_said

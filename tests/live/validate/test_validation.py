@@ -137,7 +137,10 @@ def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(here, heartbeat, fau
 @pytest.mark.slow
 def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
     slow = posing("docker", {f"{OF_IMAGE}.start": "8s"})
-    slow.result["warnings"] += ["Docker's swarm ignores the Raft setting 'tick'", "something else"]
+    slow.result["remarks"] += [
+        {"code": "live-deviation", "message": "Docker's swarm ignores the Raft setting 'tick'"},
+        {"code": "event", "message": "something else"},
+    ]
     found = validated([saved(posing(), here / "a.swrun"), saved(slow, here / "b.swrun")])
     assert [expectation.predicted for expectation in found.expectations] == [True, False, True]
     assert found.reasons[0].endswith(

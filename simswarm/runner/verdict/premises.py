@@ -85,18 +85,6 @@ def find_unintended_failures(
             yield UnmetPremise(name, failure.cause, message, number, event.line, may_be_intended)
 
 
-def describe_tolerated_failures(
-    failures: Iterable[FailedEvent], unmet: Iterable[UnmetPremise]
-) -> list[str]:
-    """Return a note for each command that was allowed to fail and did; it may explain a failure."""
-    reported = {premise.event for premise in unmet}
-    return [
-        f"{format_event_name(failure.event, failure.number)}: {failure.reason}"
-        for failure in failures
-        if failure.cause == "command" and failure.responses and failure.number not in reported
-    ]
-
-
 def format_event_name(event: Event, index: int) -> str:
     """Return the name of an event for messages, such as `event 'upgrade'` or `event 2 (crash)`."""
     return f"event '{event.id}'" if event.id else f"event {index + 1} ({event.verb})"

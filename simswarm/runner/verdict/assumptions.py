@@ -1,9 +1,7 @@
 """Lists the default values that a run assumed, and selects those that can affect its verdict.
 
-    simulation ──> Usage ──> run_assumptions ──> the result, the page
-                                  └──> relevant_assumptions ──> the terminal, sweeps, pytest
-
-Values are inferred in `scenario/inference.py`.
+The result and the page list all of them. Only the selected ones become remarks, which the terminal,
+sweeps and pytest show. Values are inferred in `scenario/inference.py`.
 """
 
 from __future__ import annotations
@@ -11,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
+from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.assumptions import (
@@ -24,18 +23,17 @@ from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.write import format_flow_style as one_line
 from simswarm.scenario.memory_usage import has_memory_usage
 from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario, actions
-from simswarm.scenario.model.applications import NEEDS_TIMEOUT, TAKES, Application
+from simswarm.scenario.model.applications import TAKES, Application
 from simswarm.scenario.model.images import ImageChange
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import Services
-from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
+from simswarm.worlds.sim.machine.shell import Shell, health_check_passes
 
-NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
 IMAGE_ASSUMPTIONS = ("listen", "sigterm", "pull", "start", "memory")
 
@@ -118,27 +116,16 @@ def collect_assumptions(
     scenario: Scenario, inferred: InferenceResult, usage: Usage
 ) -> list[Assumption]:
     """Return the values that a run had to assume because its scenario doesn't specify them."""
-    assumptions = [
+    return [
         *inferred.assumptions,
         *_find_unknown_calls(scenario, inferred, usage),
         *_find_image_assumptions(scenario, usage),
         *_find_memory_assumptions(scenario, usage),
         *_find_data_assumptions(scenario),
-        *_find_dependency_assumptions(scenario, usage),
         *_find_request_assumptions(inferred, usage),
         *_find_arp_assumptions(usage),
         *cluster_assumptions(scenario),
     ]
-    network = scenario.cluster.network
-    if network.latency is None:
-        assumptions.append(
-            Assumption(
-                NETWORK,
-                network.profile,
-                "latencies come from a preset profile, not from measurements",
-            )
-        )
-    return assumptions
 
 
 def _find_unknown_calls(
@@ -220,22 +207,6 @@ def _list_assumed_data_facts(spec: ServiceSpec, scenario: Scenario) -> Iterator[
         yield Assumption("audit.shared", one_line(shared), "the name suggests shared storage")
 
 
-def _find_dependency_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
-    """Yield the assumed timeout of each service that waited for its dependencies at startup."""
-    waiting = [
-        name
-        for name, application in scenario.applications.items()
-        if application.needs_timeout is None and "exit" in application.needs.values()
-    ]
-    for service in Services(scenario) if waiting else ():
-        images = (spec.task.container.image for spec in service.versions)
-        if service.name in waiting and usage.started.intersection(
-            find_image_entries(images, scenario)
-        ):
-            key = f"applications.{service.name}.needs_timeout"
-            yield Assumption(key, format_duration(NEEDS_TIMEOUT))
-
-
 def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterator[Assumption]:
     for service in sorted(usage.reached):
         application = inferred.applications.get(service, Application())
@@ -243,10 +214,6 @@ def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterat
             yield Assumption(f"applications.{service}.takes", str(serialize_distribution(TAKES)))
         if application.capacity is None:
             yield Assumption(f"applications.{service}.capacity", "null", "no limit")
-        has_pool = any(call.connections == "kept" for call in application.calls or ())
-        if has_pool and application.retries is None:
-            reason = "a reset on a persistent connection fails the call"
-            yield Assumption(f"applications.{service}.retries", "0", reason)
     for number, flow in enumerate(inferred.flows):
         if flow.is_from_outside and flow.balancer is None:
             key = f"traffic.{_format_flow_key(number, flow)}.balancer"
@@ -261,6 +228,24 @@ def _find_arp_assumptions(usage: Usage) -> Iterator[Assumption]:
             "node's peer table; in Docker, such requests can time out"
         )
         yield Assumption(ARP_CACHE, "shared", reason)
+
+
+def find_health_assumptions(scenario: Scenario, view: ClusterView) -> Iterator[Assumption]:
+    """Yield an assumption if a container had a health check whose command wasn't interpreted."""
+    used = view.health_checks.used
+    if services := {check.service for check in used if not is_interpreted(check, scenario)}:
+        reason = (
+            f"the check of {', '.join(sorted(services))} isn't run; it succeeds exactly when the "
+            "image is healthy, by default once it listens"
+        )
+        yield Assumption(HEALTH_CHECK, "accurate", reason)
+
+
+def is_interpreted(check: UsedCheck, scenario: Scenario) -> bool:
+    """Return True if the simulation runs the command of a health check."""
+    # A copied service behaves as it was observed, whatever its commands are.
+    is_copied = scenario.copy_of is not None and check.service in scenario.copy_of.services
+    return not is_copied and health_check_passes(Shell(), check.test) is not None
 
 
 def _format_flow_key(number: int, flow: Flow) -> str:
@@ -282,16 +267,11 @@ def select_relevant_assumptions(
     }
     if not is_about_tasks:
         idle.add(HEALTH_CHECK)
-    if not (scenario.expect or scenario.traffic):
-        idle.add(NETWORK)
+    is_about_data = depends_on_stored_data(scenario)
     return [
         assumption
         for assumption in assumptions
-        if assumption.key not in idle
-        and (
-            depends_on_stored_data(scenario)
-            or not re.fullmatch(r"applications\..*\.state", assumption.key)
-        )
+        if assumption.key not in idle and (is_about_data or assumption.field != "state")
     ]
 
 

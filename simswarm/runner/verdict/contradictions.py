@@ -9,9 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.premises import UnmetPremise
-from simswarm.runner.results.assumptions import depends_on_stored_data
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.verdict.assumptions import (
+    depends_on_stored_data,
+    depends_on_tasks,
+    is_interpreted,
+)
+from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.copied_constraints import rewrite_copied_constraint
 from simswarm.scenario.inference import InferenceResult, infer_applications
 from simswarm.scenario.loading.traefik import describe_unknown_endpoint
@@ -33,7 +37,7 @@ def find_doubtful_assumptions(
         inferred: The applications and flows that the run has used.
         reached: The services that a request was sent to.
     """
-    if hidden := describe_hidden_inference(scenario, inferred, reached):
+    if hidden := _describe_hidden_inference(scenario, inferred, reached):
         yield UnmetPremise("x-inference-limit", "assumption", hidden)
     for name in inferred.applications if scenario.traffic else ():
         poller = inferred.find_poller(name) if name in inferred.services.by_name else None
@@ -92,6 +96,28 @@ def find_nodes_without_address(view: ClusterView) -> Iterator[UnmetPremise]:
         yield UnmetPremise(f"network '{network}'", "assumption", message)
 
 
+def find_contradicted_checks(scenario: Scenario, view: ClusterView) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each service whose health has contradicted its check."""
+    if not any(map(depends_on_tasks, scenario.expect)):
+        return
+    checks = {
+        check.service: check
+        for check in view.health_checks.list_contradicted(view.now)
+        if not is_interpreted(check, scenario)
+    }
+    for service, check in checks.items():
+        # The command isn't quoted, because it may contain a password.
+        if view.health_checks.used[check]:
+            message = f"its health check can never fail, but failed for {check.image} in this run"
+        else:
+            message = f"its health check always fails, but passed for {check.image} in this run"
+        message += (
+            ", where health follows the image; use a command that tests the server, such as "
+            "`curl -f http://localhost/`"
+        )
+        yield UnmetPremise(f"service '{service}'", "assumption", message)
+
+
 def overrule_failures(
     results: Sequence[ExpectationResult], premise: UnmetPremise
 ) -> list[ExpectationResult]:
@@ -104,7 +130,7 @@ def overrule_failures(
     ]
 
 
-def describe_hidden_inference(
+def _describe_hidden_inference(
     scenario: Scenario, inferred: InferenceResult, reached: Collection[str]
 ) -> str | None:
     """Describe the inferred settings that `x-inference-limit` has kept from a run, if any matter.

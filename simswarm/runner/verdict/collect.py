@@ -1,0 +1,67 @@
+"""Collects the remarks on a run from one list of functions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from simswarm.report.story import format_span
+from simswarm.runner.verdict import contradictions, notes
+from simswarm.runner.verdict.assumptions import select_relevant_assumptions
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.premises import UnmetPremise, find_unintended_failures
+from simswarm.runner.verdict.remark import Remark
+from simswarm.runner.waiting import GOSSIP_PATIENCE
+
+
+def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:
+    """Yield the parts of the scenario that haven't happened so far, such as failed events."""
+    if not run.has_begun:
+        return
+    scenario, simulation, view = run.scenario, run.simulation, run.simulation.view
+    failures, checkers = simulation.find_failed_events(run.end), simulation.expectations.checkers
+    yield from find_unintended_failures(failures, scenario, checkers, run.world.trace)
+    if scenario.nemesis is not None and view.event_times.began is None:
+        yield UnmetPremise("nemesis", "trigger", "the run ended before fault injection began")
+    if run.unsettled_gossip is not None:
+        message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
+        yield UnmetPremise("gossip", "gossip", f"{message}: {run.unsettled_gossip}")
+    if scenario.expect:  # The invariants hold under any assumption.
+        reached = run.usage.reached
+        yield from contradictions.find_doubtful_assumptions(scenario, simulation.inferred, reached)
+        yield from contradictions.find_foreign_constraints(scenario, view)
+        yield from contradictions.find_nodes_without_address(view)
+        yield from contradictions.find_contradicted_checks(scenario, view)
+
+
+def _report_unmet_premises(run: RunFacts) -> Iterator[Remark]:
+    return map(Remark.from_premise, find_unmet_premises(run))
+
+
+def _report_assumptions(run: RunFacts) -> Iterator[Remark]:
+    for assumption in select_relevant_assumptions(run.assumptions, run.scenario, run.usage):
+        yield Remark(assumption.key, "assumption", str(assumption), assumption)
+
+
+SOURCES: tuple[Callable[[RunFacts], Iterator[Remark]], ...] = (
+    _report_unmet_premises,
+    notes.report_input_problems,
+    notes.report_event_problems,
+    notes.report_limits_of_copy,
+    notes.report_request_problems,
+    notes.report_newer_gossip,
+    notes.report_early_passes,
+    notes.report_split_brain,
+    notes.report_lost_quorum,
+    notes.report_stalled_store,
+    notes.report_memory_leaks,
+    notes.report_unbound_tasks,
+    notes.report_unfinished_services,
+    notes.report_data_left_behind,
+    _report_assumptions,
+)
+"""The functions that find remarks, in the order of a report."""
+
+
+def collect_remarks(run: RunFacts) -> list[Remark]:
+    """Return all remarks on a run."""
+    return [remark for source in SOURCES for remark in source(run)]

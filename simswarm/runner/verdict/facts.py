@@ -1,0 +1,31 @@
+"""Defines the input of the functions that find remarks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from simswarm.runner.simulation import Simulation
+from simswarm.runner.verdict.assumptions import Usage
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import Instant
+from simswarm.worlds.sim.world import World
+
+
+@dataclass(frozen=True, slots=True)
+class RunFacts:
+    """What is known about a run so far."""
+
+    scenario: Scenario
+    world: World
+    simulation: Simulation
+    usage: Usage
+    assumptions: Sequence[Assumption]
+    """All assumptions that the run has used, including those that can't affect its verdict."""
+    has_begun: bool
+    """False if `begin: converged` failed, so that no event has fired."""
+    end: Instant | None
+    """The end of the scenario, before any wait for requests; None until the run has ended."""
+    unsettled_gossip: str | None
+    """What gossip still lacked when the scenario began; None if it had settled."""

@@ -1,0 +1,163 @@
+"""Finds the notes on a run: what the user should know before trusting its verdict."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from simswarm.report.left_data import find_left_behind_data
+from simswarm.runner.state.shortages import describe_state, find_shortages, format_name
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.remark import Remark
+from simswarm.scenario.loading.lint import format_unused_image_warnings
+from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
+from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.versions import is_at_least
+from simswarm.worlds.sim.driver import Host
+
+
+def report_input_problems(run: RunFacts) -> Iterator[Remark]:
+    """Yield the loader's warnings about settings without effect, and about private data."""
+    origin = run.scenario.origin
+    for message in (*origin.warnings, *format_unused_image_warnings(run.scenario).values()):
+        yield Remark("setting", "note", message)
+    for message in origin.file_warnings:
+        yield Remark("private-file", "note", message)
+
+
+def report_event_problems(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each event that did less than it says."""
+    for message in run.simulation.actions.warnings:
+        yield Remark("event", "note", message)
+
+
+def report_limits_of_copy(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each change whose effect the copy of a real swarm can't know."""
+    for message in dict.fromkeys(run.simulation.copy.warnings):
+        yield Remark("copy", "note", message)
+
+
+def report_request_problems(run: RunFacts) -> Iterator[Remark]:
+    """Yield the notes on requests that found no published port, or that went unmeasured."""
+    for message in run.simulation.traffic.warnings():
+        yield Remark("requests", "note", message)
+
+
+def report_newer_gossip(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note if the run uses gossip with a later Engine than the one that is modelled."""
+    cluster = run.scenario.cluster
+    if cluster.gossip and is_at_least(cluster.engine, (29,)):
+        message = (
+            "gossip is modelled on Docker Engine 28; Engine 29 has fixed some of its bugs and has "
+            "others, so it can lose fewer or more DNS records and requests than this run"
+        )
+        yield Remark("gossip-version", "note", message)
+
+
+def report_early_passes(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each expectation that passed before a fault could affect it."""
+    simulation = run.simulation
+    for message in simulation.expectations.describe_early_passes(simulation.actions.fault_times):
+        yield Remark("early-pass", "note", message)
+
+
+def report_split_brain(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note if managers that the expectations don't see had a leader of their own."""
+    for message in run.simulation.view.split_brain.list_notes():
+        yield Remark("split-brain", "note", message)
+
+
+def report_lost_quorum(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note if no manager reaches a majority of the managers."""
+    view = run.simulation.view
+    members = view.members
+    if not members or any(map(view.reaches_quorum, members)):
+        return
+    working = sum(map(view.truth.is_functioning_manager, members))
+    majority = len(members) // 2 + 1
+    count = f"{working} of {plural(len(members), 'manager')} {'is' if working == 1 else 'are'}"
+    reason = (
+        f" (a leader needs {majority})" if working < majority else ", but none reaches a majority"
+    )
+    yield Remark("no-quorum", "note", f"no quorum at the end: {count} working{reason}")
+
+
+def report_stalled_store(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note if a leader has found its store stalled, even before t = 0."""
+    stalls = [record for record in run.world.trace if record.kind == "store.wedged"]
+    if not stalls:
+        return
+    first = stalls[0]
+    when = "before t = 0" if first.t < 0 else f"at {first.t / SECOND:.1f} s"
+    later = f", and {plural(len(stalls) - 1, 'more time')}" if len(stalls) > 1 else ""
+    message = (
+        f"the leader's store stalled ({first.node} {when}{later}): a write waited over "
+        f"{WEDGE_TIMEOUT // SECOND} s to be committed, so the managers' view was out of date"
+    )
+    yield Remark("stalled-store", "note", message)
+
+
+def report_memory_leaks(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each node on which a leak causes an OOM kill after the end of the run."""
+    for node, host in run.world.hosts.items():
+        if not isinstance(host, Host) or (kill := host.engine.memory.predict_kill()) is None:
+            continue
+        config, seconds = kill.victim.config, (kill.at - run.world.origin) // SECOND
+        name = f"{config.service}.{config.slot or node}"
+        cause = "at its memory limit" if kill.cause == "limit" else "when the node's memory is full"
+        until = format_duration((seconds // 60 + 2) * 60 * SECOND)
+        message = (
+            f"the run ends before a memory leak takes effect: {name} on {node} would be killed "
+            f"{cause}, at about {format_duration(seconds * SECOND)}; "
+            f"set `until: {until}` to include that"
+        )
+        yield Remark("memory-leak", "note", message)
+
+
+def report_unbound_tasks(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each service with tasks that are missing from DNS and the load balancer.
+
+    Swarm counts such a task as running and never replaces it, so most expectations pass.
+    """
+    names: defaultdict[str, list[str]] = defaultdict(list)
+    for container in run.simulation.view.truth.containers.values():
+        if not container.is_bound:
+            place = container.slot or container.node
+            names[container.service].append(f"{container.service}.{place}")
+    for service, tasks in sorted(names.items()):
+        message = (
+            "running tasks were missing from DNS and the load balancer at the end "
+            f"({', '.join(sorted(tasks))}), so they get no requests through either. "
+            "A write to a task, such as a new leader's, interrupted its wait for the first health "
+            f"check (moby#35508); `docker service update --force {service}` replaces the tasks"
+        )
+        yield Remark("unbound-tasks", "note", message)
+
+
+def report_unfinished_services(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each service that ends with too few tasks, or with a blocked update."""
+    view = run.simulation.view
+    shortages = find_shortages(view, run.world.trace)
+    for name, service in sorted(view.committed.services_by_name.items()):
+        unplaced = [
+            task
+            for task in service.tasks.values()
+            if task.status.state is TaskState.PENDING and task.status.error
+            if task.desired_state <= TaskState.RUNNING
+        ]
+        if name in shortages:
+            summary, reason = shortages[name]
+            yield Remark("unfinished-service", "note", f"{summary} at the end: {reason}")
+        elif service.updating and unplaced:  # With `start-first`, the old tasks still run.
+            task = unplaced[0]
+            reason = f"{format_name(view, service, task)} {describe_state(view, task, {})}"
+            message = f"the update of {name} hadn't finished at the end: {reason}"
+            yield Remark("unfinished-service", "note", message)
+
+
+def report_data_left_behind(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each task that started without the data of its predecessor."""
+    for message in dict.fromkeys(data.message for data in find_left_behind_data(run.world.trace)):
+        yield Remark("data-left-behind", "note", message)
