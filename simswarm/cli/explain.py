@@ -107,7 +107,7 @@ def _explain_request(bundle: str, number: str) -> None:
         raise InvalidUsage(f"there is no request {number}; expected a number from 1 to {sent}")
     if is_live:
         with translate_bundle_errors(opened):
-            lines = explain_request(list(opened.records()), int(number))
+            lines = explain_request(opened.trace(), int(number))
     else:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)
         scenario = load_locked(opened.lock)

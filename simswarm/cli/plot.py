@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -18,11 +16,14 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from simswarm.analysis.sweep.table import Table
     from simswarm.report.figure import Drawing
     from simswarm.runner.journal import Row
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
+    from simswarm.swarm.base.trace import TraceRecord
 
 GOSSIP_KINDS = ("spread", "views", "stale")
 SWEEP_KINDS, RUN_KINDS = (
@@ -234,12 +235,12 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     if kind == "requests":
         count_requests(opened)  # refuses a run without requests
     with translate_bundle_errors(opened):
-        records: Iterable[dict[str, Any]] = opened
+        records = opened.trace()
         end = float(opened.result["simulated_seconds"])
         seconds = None if at is None else parse_time_option(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
-        if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):
+        if kind in GOSSIP_KINDS and all(record.kind != "overlay.network" for record in records):
             records = _rerun_with_gossip(opened, end)
         try:
             if seconds is None:
@@ -251,7 +252,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
             raise InvalidUsage(f"{opened.path}: {error.message}") from error
 
 
-def _rerun_with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
+def _rerun_with_gossip(bundle: Bundle, end: float) -> Sequence[TraceRecord]:
     """Repeat a run with the gossip protocol enabled, and return its trace records.
 
     Enabling gossip does not affect the control plane.
@@ -265,4 +266,4 @@ def _rerun_with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     print_status("gossip was disabled in this run; repeating the run with gossip enabled")
     cluster = scenario.cluster.model_copy(update={"gossip": True})
     again = run(scenario.model_copy(update={"cluster": cluster}), bundle.result["seed"], until=end)
-    return [json.loads(record.line()) for record in again.records]
+    return again.records

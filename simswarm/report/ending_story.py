@@ -11,8 +11,6 @@ class EndingNarrator:
     """Converts the end of an event's `for` to a story sentence."""
 
     def __init__(self) -> None:
-        self._outages: list[str | None] = []
-        """The ids of the events that keep the registry down."""
         self._image_changes: defaultdict[str | None, set[str]] = defaultdict(set)
         """Event id → the texts of its image changes. Events without an id share one entry."""
 
@@ -20,13 +18,6 @@ class EndingNarrator:
         """Process an `event` record, and return the sentence for its end, or "" if it has none."""
         id, text = record.get("id"), str(record.get("text"))
         match record.get("action"), bool(record.get("undone")):
-            case "registry", False:
-                self._outages = [*self._outages, id] if text.endswith("down") else []
-            case "registry", True if id in self._outages:
-                self._outages.remove(id)
-                if self._outages:
-                    return "a registry outage ends, but another one continues"
-                return "the registry is up again"
             case "image", False:
                 self._image_changes[id].add(text)
             case "image", True:

@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from itertools import accumulate
 
 from simswarm.report.figure import COLOURS, Cell, Drawing, get_line_style, new_figure
-from simswarm.report.knowledge import ListedTask, Periods, Record, Status, TaskListings
+from simswarm.report.knowledge import ListedTask, Periods, Status, TaskListings
 from simswarm.report.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.trace import TraceRecord
 
 MARKS: dict[Status, tuple[str, str, str]] = {
     "listed": (COLOURS[0], "o", "listed"),
@@ -20,7 +21,9 @@ MARKS: dict[Status, tuple[str, str, str]] = {
 MAX_LABELS = 40
 
 
-def plot_propagation(records: Iterable[Record], end: float, at: float | None = None) -> Drawing:
+def plot_propagation(
+    records: Iterable[TraceRecord], end: float, at: float | None = None
+) -> Drawing:
     """Plot the propagation of the first change at or after `at`, with all other changes in grey.
 
     Raises:
@@ -73,7 +76,7 @@ def _find_change_arrival_times(
     return sorted(arrivals)
 
 
-def plot_node_views(records: Iterable[Record], end: float, at: float | None = None) -> Drawing:
+def plot_node_views(records: Iterable[TraceRecord], end: float, at: float | None = None) -> Drawing:
     """Plot which tasks each node has in its tables at time `at`, by default the end of the run.
 
     Raises:
@@ -113,7 +116,7 @@ def plot_node_views(records: Iterable[Record], end: float, at: float | None = No
     return Drawing(figure, ("network", "task", "node", "status"), rows)
 
 
-def plot_stale_entries(records: Iterable[Record], end: float) -> Drawing:
+def plot_stale_entries(records: Iterable[TraceRecord], end: float) -> Drawing:
     """Plot the number of stale and missing entries of all nodes, with faults shaded.
 
     Raises:
@@ -146,7 +149,7 @@ def plot_stale_entries(records: Iterable[Record], end: float) -> Drawing:
     return Drawing(figure, ("status", "seconds", "entries"), rows)
 
 
-def _read_task_listings(records: Iterable[Record]) -> TaskListings:
+def _read_task_listings(records: Iterable[TraceRecord]) -> TaskListings:
     listings = TaskListings(records)
     if not listings.attached:
         raise InvalidSpec("this run has no gossip records; rerun it with cluster.gossip enabled")

@@ -7,12 +7,13 @@ while the task's own node lists it and that node doesn't.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from math import inf
-from typing import Any, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
-Record: TypeAlias = Mapping[str, Any]
+from simswarm.swarm.base.trace import TraceRecord
+
 Status: TypeAlias = Literal["listed", "stale", "missing"]
 KINDS = ("overlay.record", "overlay.network", "engine.container", "process.crash")
 """The kinds of trace records that this module reads."""
@@ -26,7 +27,7 @@ class Periods:
     """The start and end times of the intervals, alternating, in seconds."""
 
     def set(self, t: float, value: bool) -> None:
-        """Record that the condition has this value from time `t` on."""
+        """TraceRecord that the condition has this value from time `t` on."""
         if value != bool(len(self.changes) % 2):
             self.changes.append(t)
 
@@ -62,7 +63,7 @@ class ListedTask:
 class TaskListings:
     """The history of all nodes' service discovery entries during a run."""
 
-    def __init__(self, records: Iterable[Record]) -> None:
+    def __init__(self, records: Iterable[TraceRecord]) -> None:
         self.tasks: dict[tuple[str, str], ListedTask] = {}
         """The listed tasks, keyed by network and task id."""
         self.attached: dict[str, dict[str, Periods]] = {}
@@ -70,30 +71,24 @@ class TaskListings:
         self.ended: dict[str, float] = {}
         """Maps a task id to the time at which its container stopped."""
         for record in records:
-            t, node = record["t"], record["node"]
-            match record["kind"]:
+            t, node = record.seconds, record.node
+            match record.kind:
                 case "overlay.record":
-                    network, id = record["network"], record["task"]
+                    network, id = record.get("network"), record.get("task")
                     # A task's own node lists it first.
-                    new = ListedTask(id, record["name"], record["service"], network, node)
+                    new = ListedTask(id, record.get("name"), record.get("service"), network, node)
                     listed = self.tasks.setdefault((network, id), new).listed
-                    listed.setdefault(node, Periods()).set(t, record["action"] == "add")
-                case "overlay.network" if record["action"] == "join":
-                    nodes = self.attached.setdefault(record["network"], {})
+                    listed.setdefault(node, Periods()).set(t, record.get("action") == "add")
+                case "overlay.network" if record.get("action") == "join":
+                    nodes = self.attached.setdefault(record.get("network"), {})
                     nodes.setdefault(node, Periods()).set(t, True)
                 case "overlay.network":
-                    self._record_network_detach(t, node, record["network"])
-                case "engine.container" if record["action"] == "die":
-                    self.ended.setdefault(record["task"], t)
+                    self._record_network_detach(t, node, record.get("network"))
+                case "engine.container" if record.get("action") == "die":
+                    self.ended.setdefault(record.get("task"), t)
                 case "process.crash":
-                    self._record_crash(t, node, containers_die=record.get("containers") is None)
-
-    def _record_crash(self, t: float, node: str, *, containers_die: bool) -> None:
-        for network in self.attached:
-            self._record_network_detach(t, node, network)
-        for task in self.tasks.values():
-            if containers_die and task.node == node:
-                self.ended.setdefault(task.id, t)
+                    for network in self.attached:
+                        self._record_network_detach(t, node, network)
 
     def _record_network_detach(self, t: float, node: str, network: str) -> None:
         if node in self.attached[network]:

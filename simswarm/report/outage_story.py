@@ -13,7 +13,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
-from simswarm.report.failure_causes import CauseDescriber
+from simswarm.report.failure_causes import describe_cause
+from simswarm.report.history import RunHistory
 from simswarm.report.outage_times import OutageDater
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -56,10 +57,11 @@ class OutageNarrator:
         add_line: Callable[[Instant, str, str], None],
         remove_line: Callable[[Instant, str], None],
         scenario: Scenario | None,
+        history: RunHistory,
     ) -> None:
         """Store the callbacks, which take a time and a sentence; `add_line` also an event id."""
         self._add_line, self._remove_line = add_line, remove_line
-        self._causes = CauseDescriber()
+        self._history = history
         self._scenario = scenario
         self._dater = OutageDater(scenario)
         self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
@@ -82,9 +84,8 @@ class OutageNarrator:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process one record of any kind."""
-        self._causes.on_record(record)
         if record.kind == "request.failed":
-            cause = self._causes.describe(record) or record.get("error")
+            cause = describe_cause(record, self._history) or record.get("error")
             self._failures[record.get("flow")][cause] += 1
             self._last_failures[record.get("flow")] = record
         if (change := self._dater.on_record(record)) is not None:
@@ -111,7 +112,7 @@ class OutageNarrator:
             self._report_recovery(record, since)
             return
         error = record.get("message")
-        cause = self._causes.describe(record) or error
+        cause = describe_cause(record, self._history) or error
         self._resume_after_chance_gap(flow, cause, since)
         reported = self._reported_causes[flow]
         if cause not in reported:

@@ -17,7 +17,7 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.traffic.requests import TIMED_OUT
 
-_FAULT_KINDS = ("event", "process.crash", "process.pause", "network.partition", "network.link")
+_FAULT_KINDS = ("event", "fault.begin")
 OUTAGE_KINDS = ("traffic.state", "request.failed", *_FAULT_KINDS)
 """The kinds of trace records that must be passed to `OutageDater.on_record`."""
 

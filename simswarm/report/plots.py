@@ -1,7 +1,7 @@
 """Maps plot names such as `tasks` and `roles` to the functions that draw them from a trace.
 
 Each function takes the trace records and the run's end time in seconds. It iterates over the
-records more than once: pass a list or a bundle, not an iterator.
+records more than once: pass a sequence, not an iterator.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from collections.abc import Callable, Iterable
 from simswarm.report.figure import Drawing
 from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
 from simswarm.report.timeline import (
-    Record,
     plot_failed_requests,
     plot_raft_roles,
     plot_running_tasks,
     plot_secret_exposure,
 )
+from simswarm.swarm.base.trace import TraceRecord
 
-PLOTS: dict[str, Callable[[Iterable[Record], float], Drawing]] = {
+PLOTS: dict[str, Callable[[Iterable[TraceRecord], float], Drawing]] = {
     "tasks": plot_running_tasks,
     "roles": plot_raft_roles,
     "requests": plot_failed_requests,

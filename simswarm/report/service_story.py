@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeAlias
 
 from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
-from simswarm.report.job_runs import JobRuns
+from simswarm.report.history import RunHistory
 from simswarm.report.task_counts import BURST_TIME, LASTING_TIME, CountChange, RunningCount
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -64,7 +64,8 @@ class _ServiceState:
     """The number of tasks whose state and desired state are both `running`."""
     settled: bool = False
     is_job: bool = False
-    job_runs: JobRuns = field(default_factory=JobRuns)
+    iteration: int | None = None
+    """The number of a job's current run."""
     updating: bool = False
     replicas: int | None = None
     image: str = ""
@@ -142,13 +143,14 @@ class _ServiceUndo(NamedTuple):
     replicas: int | None
     image: str
     updating: bool
+    iteration: int | None
 
 
 class ServiceNarrator:
     """Converts changes of services and their tasks to story sentences."""
 
-    def __init__(self, add_line: AddLine) -> None:
-        self._add_line = add_line
+    def __init__(self, add_line: AddLine, history: RunHistory) -> None:
+        self._add_line, self._history = add_line, history
         self._task_records: dict[str, TraceRecord] = {}
         """Task id → its latest `task.state` record, in the order of the tasks' creation."""
         self._blamed_at: dict[str, Instant] = {}
@@ -178,10 +180,6 @@ class ServiceNarrator:
         """Task → the latest record about a dependency that the task could not reach."""
         self._overloads: dict[str, TraceRecord] = {}
         """Task → the latest record about a health check that timed out in the task's queue."""
-        self._containers: dict[str, dict[str, None]] = {}
-        """Node name → the ids of the tasks whose containers run there, according to the engine."""
-        self._stopped: dict[str, tuple[Instant, str]] = {}
-        """Task → the time and node at which its container stopped, whatever the managers see."""
         self._up = False
         self.is_brief = False
         """True while tasks are expected to move; their recovery isn't reported then."""
@@ -218,10 +216,10 @@ class ServiceNarrator:
                         self._services[service.name] = service
                         self._add_line(self._now, f"{service.name} is back: its removal is lost")
                     service.replicas, service.image = undo.replicas, undo.image
-                    service.updating = undo.updating
+                    service.updating, service.iteration = undo.updating, undo.iteration
         for name in names:
             service = self._get_service_state(name)
-            service.stopped = service.tasks.keys() & self._stopped.keys()
+            service.stopped = {id for id in service.tasks if self._get_stop_time(id) is not None}
             self._observe_count(service, self._now)
             self._report_counts(service, " in Swarm's records only, as changes are lost")
             service.settled = service.running == service.wanted
@@ -340,8 +338,6 @@ class ServiceNarrator:
         service.track_exit(record)
         service.set_task(id, state, desired)
         self._observe_count(service, record.t)
-        if service.is_job and service.job_runs.on_task(record):
-            self._report_job_rerun(service, record.t, "is updated without changes")
         self._track_task_record(record)
         has_ended = state != record.get("from") and state in ENDED
         if has_ended and (state != "complete" or not service.is_job):
@@ -364,23 +360,17 @@ class ServiceNarrator:
             node_tasks.pop(id, None)
 
     def track_containers(self, record: TraceRecord) -> None:
-        """Track which containers really run. Records of other subjects only advance the time."""
+        """Note that a task's container has stopped. Other records only advance the time."""
         self._now = record.t
-        if record.kind == "process.crash" and record.get("containers") is None:
-            for task in self._containers.pop(record.node, {}):
-                self._on_container_stopped(task, record)
-        elif record.kind == "engine.container":
-            task, running = str(record.get("task")), self._containers.setdefault(record.node, {})
-            if record.get("action") == "start":
-                running[task] = None
-            elif record.get("action") == "die":
-                running.pop(task, None)
-                self._on_container_stopped(task, record)
+        if record.kind == "engine.container" and record.get("action") == "die":
+            task = record.get("task")
+            if known := self._task_records.get(task):
+                self._get_service_state(known.get("service")).stopped.add(task)
 
-    def _on_container_stopped(self, task: str, record: TraceRecord) -> None:
-        self._stopped.setdefault(task, (record.t, record.node))
-        if known := self._task_records.get(task):
-            self._get_service_state(str(known.get("service"))).stopped.add(task)
+    def _get_stop_time(self, task: str) -> Instant | None:
+        """Return the time at which a task's container stopped, whatever the managers see."""
+        container = self._history.containers.get(task)
+        return None if container is None else container.end
 
     def on_health(self, record: TraceRecord) -> None:
         """Record a health check result, so that the container's later exit can be explained."""
@@ -465,11 +455,12 @@ class ServiceNarrator:
             scale = f"from {service.replicas} to {plural(replicas, 'replica')}"
             self._add_line(record.t, f"{service.name} is scaled {scale}")
         service.set_spec(replicas, str(record.get("image")))
-        if action in ("create", "update") and str(record.get("mode")).endswith("-job"):
+        if action != "remove" and str(record.get("mode")).endswith("-job"):
             service.is_job, service.settled = True, False
-            service.job_runs.begin_run(record)
-            if action == "update":
-                self._report_job_rerun(service, record.t, "is updated")
+            service.iteration = record.get("iteration")
+            if action != "create":
+                cause = "is updated without changes" if action == "rerun" else "is updated"
+                self._add_line(record.t, f"{service.name} {cause}: the job runs again")
         if action == "create" and self._up:
             amount = "one task" if replicas is None else _format_task_count(int(replicas))
             if service.is_job:
@@ -545,7 +536,9 @@ class ServiceNarrator:
     def _save_service_state_for_undo(self, service: _ServiceState, record: TraceRecord) -> None:
         index = int(record.get("index") or 0)
         self._undo.append(
-            _ServiceUndo(index, service, service.replicas, service.image, service.updating)
+            _ServiceUndo(
+                index, service, service.replicas, service.image, service.updating, service.iteration
+            )
         )
 
     def _get_service_state(self, name: str) -> _ServiceState:
@@ -580,12 +573,11 @@ class ServiceNarrator:
 
     def _describe_running_tasks(self, service: _ServiceState, t: Instant) -> str:
         """State that all tasks run at the time `t`, or that only the managers believe so."""
-        stops = [
-            self._stopped[task]
+        nodes = [
+            self._history.containers[task].node
             for task, states in service.tasks.items()
-            if states == RUNNING and task in self._stopped
+            if states == RUNNING and (end := self._get_stop_time(task)) is not None and end <= t
         ]
-        nodes = [node for stopped_at, node in stops if stopped_at <= t]
         if service.wanted > 1:
             tasks, verb = f"all {service.wanted} {service.name} tasks", "run"
         else:
@@ -601,15 +593,20 @@ class ServiceNarrator:
 
     def _report_job_completion(self, service: _ServiceState, t: Instant) -> None:
         """Report that a job has completed, unless already reported."""
-        completed = 0 if service.wanted else service.job_runs.count_completed(service.tasks)
+        completed = 0 if service.wanted else self._count_completed_tasks(service)
         done = completed >= (service.replicas or 1)
         if done and not service.settled:
             self._add_line(t, f"{service.name} is done: {_format_task_count(completed)} complete")
         service.settled = done
 
-    def _report_job_rerun(self, service: _ServiceState, t: Instant, cause: str) -> None:
-        service.settled = False
-        self._add_line(t, f"{service.name} {cause}: the job runs again")
+    def _count_completed_tasks(self, job: _ServiceState) -> int:
+        """Count the complete tasks of a job's current run."""
+        return sum(
+            state == "complete"
+            and desired != "remove"
+            and self._task_records[task].get("iteration") == job.iteration
+            for task, (state, desired) in job.tasks.items()
+        )
 
     def _report_task_exit(
         self, service: _ServiceState, record: TraceRecord, *, was_replaced: bool
@@ -642,8 +639,8 @@ class ServiceNarrator:
             sentence = (
                 f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {reason}"
             )
-        stopped_at, _ = self._stopped.get(str(record.get("task")), (record.t, ""))
-        if record.t - stopped_at > MAX_REPORT_DELAY:
+        stopped_at = self._get_stop_time(record.get("task"))
+        if stopped_at is not None and record.t - stopped_at > MAX_REPORT_DELAY:
             sentence += f" (reported only now; it stopped at {stopped_at / SECOND:.1f}s)"
         tail = "; further failures are not shown" if service.failures == MAX_REPEATS else ""
         # A polled task has the time of its last write, which may follow the rollback it caused.

@@ -26,10 +26,10 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 
 from simswarm.report.ending_story import EndingNarrator
+from simswarm.report.history import FaultSpan, RunHistory
 from simswarm.report.left_data import LeftBehindDataFinder
 from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
-from simswarm.report.node_objects import NodeObjects
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
 from simswarm.report.service_story import (
@@ -101,7 +101,8 @@ class Story:
         """
         self.lines: list[Line] = []
         self._raft_alone = scenario is not None and scenario.hunt is not None
-        self._services = ServiceNarrator(self._add_line)
+        self._history = RunHistory()
+        self._services = ServiceNarrator(self._add_line, self._history)
         self._secrets = SecretNarrator(self._add_editable_line)
         self._data = LeftBehindDataFinder()
         self._patches = PatchNarrator()
@@ -126,9 +127,6 @@ class Story:
         self._down: dict[str, None] = {}
         self._members: dict[int, str] = {}
         """The names of the Raft group's members, by Raft id. A name may occur more than once."""
-        self._node_objects = NodeObjects()
-        self._is_about_old_node = False
-        """True while processing a record about a node object that a newer one has replaced."""
         self._joined: set[str] = set()
         """The machines that have had a node object."""
         self._wiped: set[str] = set()
@@ -137,8 +135,6 @@ class Story:
         self._managers: dict[str, None] = {}
         self._dropped: dict[str, set[str]] = {}
         """Node → the nodes that have dropped it from their gossip group."""
-        self._network_faults: set[int] = set()
-        """The ids of the network faults that have not been healed as a whole."""
         self._nodes: set[str] = set()
         self._up = self._raft_alone
         self._repeat_counts: dict[str, int] = {}
@@ -149,7 +145,7 @@ class Story:
         """Task → the time at which the engine sent SIGKILL to its container."""
         self._indexes: dict[int, None] = {}
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
-        self._outages = OutageNarrator(self._add_line, self._remove_line, scenario)
+        self._outages = OutageNarrator(self._add_line, self._remove_line, scenario, self._history)
         self._handlers = self._build_handlers()
         if scenario is not None and self._raft_alone:
             narrator = MembershipNarrator(scenario, self._add_editable_line)
@@ -158,6 +154,7 @@ class Story:
     def _build_handlers(self) -> dict[str, Callable[[TraceRecord], None]]:
         """Return the handler of each record kind."""
         return {
+            **dict.fromkeys(SENTENCES, self._on_context_free_record),
             "event": self._on_scenario_event,
             "swarm.up": self._on_swarm_up,
             "swarm.converged": self._on_converged,
@@ -200,9 +197,7 @@ class Story:
             "volume.plugin": self._on_volume_operation,
             "data.conflict": self._on_data_conflict,
             "task.awaits": self._on_task_awaiting_volume,
-            **dict.fromkeys(SENTENCES, self._on_context_free_record),
-            "network.partition": self._on_network_fault,
-            "network.link": self._on_network_fault,
+            "registry.fault": self._on_registry_fault,
             "network.heal": self._on_network_heal,
         }
 
@@ -216,6 +211,7 @@ class Story:
     def on_record(self, record: TraceRecord) -> None:
         """Process one record, and add any lines that result from it."""
         self._last_record_at = record.t
+        self._history.on_record(record)
         handler = self._handlers.get(record.kind)
         if record.kind == "process.boot":
             self._nodes.add(record.node)
@@ -227,7 +223,6 @@ class Story:
             self._services.report_due_changes(record.t)
         self._outages.on_record(record)
         self._services.track_containers(record)
-        self._is_about_old_node = self._node_objects.on_record(record)
         if handler is not None:
             if record.kind != "raft.role":  # An isolated manager campaigns all the time.
                 self._outages.note_change(record.t)
@@ -294,23 +289,26 @@ class Story:
         if text:
             self._add_line(record.t, text)
 
-    def _on_network_fault(self, record: TraceRecord) -> None:
-        self._network_faults.add(record.get("fault"))
-        self._on_context_free_record(record)
+    def _on_registry_fault(self, record: TraceRecord) -> None:
+        """Report the expiry of an outage. Any other change is reported by its event."""
+        if record.get("undone"):
+            continues = "a registry outage ends, but another one continues"
+            text = continues if record.get("down") else "the registry is up again"
+            self._add_line(record.t, text, self._event)
 
     def _on_network_heal(self, record: TraceRecord) -> None:
         """Report what has healed, which may be only a part of the network."""
-        if not self._network_faults and (self._raft_alone or record.get("targets")):
+        # The faults that this heal ends are still active, because `fault.end` follows it.
+        active = {fault.record.get("fault", None) for fault in self._history.active_faults.values()}
+        active.discard(None)
+        if not active and (self._raft_alone or record.get("targets")):
             return  # `heal: all` and the recovery phase of a hunt also heal an intact network.
         text, targets = SENTENCES[record.kind](record), record.get("targets")
         if groups := record.get("groups"):
             text += " between " + " and ".join(group.replace(",", " ") for group in groups)
         elif record.get("fault") is not None:
-            self._network_faults.discard(record.get("fault"))
-            text = "a network fault ends" if self._network_faults else text
-        elif self._nodes.issubset(targets):
-            self._network_faults.clear()
-        else:
+            text = "a network fault ends" if active - {record.get("fault")} else text
+        elif not self._nodes.issubset(targets):
             text += f" for {' '.join(targets)}"
         self._add_line(record.t, text)
 
@@ -586,7 +584,7 @@ class Story:
     def _format_node(self, record: TraceRecord) -> str:
         """Return the name of the node object that the current record is about."""
         subject = str(record.get("subject"))
-        return f"the old {subject}" if self._is_about_old_node else subject
+        return f"the old {subject}" if self._history.is_about_old_node(record) else subject
 
     def _on_node_role(self, record: TraceRecord) -> None:
         subject, role = str(record.get("subject")), record.get("to")
@@ -596,7 +594,7 @@ class Story:
             self._add_line(record.t, f"{self._format_node(record)} {change}")
         elif subject in self._joined:
             text = f"{subject} joins the swarm again as a {role}, with a new node ID"
-            if self._node_objects.count(subject) > 1:
+            if self._history.count_node_objects(subject) > 1:
                 text += f"; the old {subject} stays listed until it is removed"
             self._add_line(record.t, text)
             self._services.on_node_replaced(subject)
@@ -610,7 +608,7 @@ class Story:
         if state == "down":
             why = f" ({record.get('message')})" if record.get("message") else ""
             count = self._services.count_tasks_on_node(
-                str(record.get("subject")), is_old=self._is_about_old_node
+                str(record.get("subject")), is_old=self._history.is_about_old_node(record)
             )
             tasks = "task" if count == 1 else "tasks"
             lost = f": Swarm considers its {tasks} lost" if count else ""
@@ -623,7 +621,9 @@ class Story:
         if record.get("from") is None:
             return
         subject, to = str(record.get("subject")), str(record.get("to"))
-        count = self._services.count_tasks_on_node(subject, is_old=self._is_about_old_node)
+        count = self._services.count_tasks_on_node(
+            subject, is_old=self._history.is_about_old_node(record)
+        )
         tasks = "its task" if count == 1 else f"its {count} tasks"
         descriptions = {
             "drain": f"is drained: Swarm tells {tasks} to stop" if count else "is drained",
@@ -789,8 +789,8 @@ def describe_link_extras(record: TraceRecord) -> list[str]:
     return parts
 
 
-def describe_disk(record: TraceRecord) -> str:
-    """Describe the new state of a disk."""
+def describe_disk_problems(record: TraceRecord) -> str:
+    """Describe the new state of a disk, or return "" if it is healthy."""
     if record.get("corrupt"):
         return f"is damaged: {record.get('corrupt')}"
     parts = []
@@ -804,7 +804,7 @@ def describe_disk(record: TraceRecord) -> str:
         parts.append(f"takes {format_span(record.get('slow'))} longer")
     if record.get("slower"):
         parts.append(f"takes {record.get('slower')} longer")
-    return " and ".join(parts) or "is healthy"
+    return " and ".join(parts)
 
 
 def describe_clock(record: TraceRecord) -> str:
@@ -885,7 +885,13 @@ def _describe_response(record: TraceRecord) -> str:
     return f"{record.get('answerer')} on {record.get('target')} responds to {request}"
 
 
+def describe_fault_span(fault: FaultSpan) -> str:
+    """Return the story's sentence for the beginning of a fault."""
+    return SENTENCES[fault.record.kind](fault.record)
+
+
 SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
+    "process.crash": describe_crash,
     "process.power": lambda record: (
         f"{record.node} is switched {'on' if record.get('on') else 'off'}"
     ),
@@ -910,7 +916,10 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
         "so Swarm doesn't replace them"
     ),
     "traffic.response": _describe_response,
-    "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
+    "disk.fault": lambda record: (
+        f"disk of {record.node} {describe_disk_problems(record) or 'is healthy'}"
+    ),
+    "registry.fault": lambda record: f"the registry is {'down' if record.get('down') else 'up'}",
     "memory.fault": describe_other_memory_usage,
     "clock.fault": lambda record: f"clock of {record.node} {describe_clock(record)}",
 }

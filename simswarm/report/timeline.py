@@ -1,43 +1,34 @@
 """Plots a run over time: running tasks, manager roles, failed requests and secret exposure.
 
-The input is the trace records of a bundle: dictionaries with `t` (seconds), `node`, `kind` and the
-fields of that kind. Periods with an active fault are shaded. A task counts as running while its
-container runs (`engine.container`), regardless of the managers' view. A node loses a secret
-together with its task, or when it crashes. Managers keep all secrets encrypted in their store, but
-the plot shows a secret on a manager only if it was delivered for a task there.
+Periods with an active fault are shaded. A task counts as running while its container runs,
+regardless of the managers' view. A node loses a secret together with its task, or when it crashes.
+Managers keep all secrets encrypted in their store, but the plot shows a secret on a manager only if
+it was delivered for a task there.
 
-Reading bundles is implemented in `runner/results/bundle.py`.
+The intervals of faults, containers and roles come from `history.py`.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from itertools import islice, pairwise
+from collections.abc import Iterable
 from math import inf
+from operator import attrgetter, itemgetter
 from textwrap import wrap
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, get_line_style, new_figure
-from simswarm.report.story import truncate_to_one_line
+from simswarm.report.history import RunHistory
+from simswarm.report.story import describe_fault_span, truncate_to_one_line
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.image_names import shorten_digest
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-Record = Mapping[str, Any]
-ENDINGS = {
-    "process.crash": "process.restart",
-    "switch.crash": "switch.restart",
-    "process.pause": "process.resume",
-    "network.partition": "network.heal",
-    "network.link": "network.heal",
-}
-_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call", "swarm.converged"))
-"""The trace record kinds from which `mark_events` draws faults and scenario events."""
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
@@ -49,19 +40,14 @@ _Counts = list[tuple[float, Counter[str]]]
 """A time series of a service's running containers, counted by image."""
 
 
-@dataclass(frozen=True)
-class Span:
-    """A time interval in which a fault was active or a manager had a role."""
-
-    start: float
-    end: float
-    what: str
-    node: str = ""
+def _to_seconds(t: Instant | None, end: float) -> float:
+    """Return a time's position on the axis: not before 0, and `end` for an open interval's end."""
+    return end if t is None else max(t, 0) / SECOND
 
 
-def plot_running_tasks(records: Iterable[Record], end: float) -> Drawing:
+def plot_running_tasks(records: Iterable[TraceRecord], end: float) -> Drawing:
     """Plot the running containers of each service in a panel of its own, stacked by image."""
-    services = _count_running_by_service(records)
+    services = _count_running_by_service(RunHistory(records))
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
     title = "Running containers, healthy or not"
     if len(busiest) < len(services):
@@ -115,42 +101,46 @@ def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: flo
     )
 
 
-def plot_raft_roles(records: Iterable[Record], end: float) -> Drawing:
+def plot_raft_roles(records: Iterable[TraceRecord], end: float) -> Drawing:
     """Plot when each manager was follower, candidate or leader, with faults shaded."""
-    spans = find_role_spans(records, end)
-    nodes = sorted({span.node: None for span in spans}, reverse=True)
+    spans = [
+        (span, start, stop)
+        for span in sorted(RunHistory(records).roles, key=attrgetter("node"))
+        if (start := _to_seconds(span.start, end)) < (stop := _to_seconds(span.end, end))
+    ]
+    nodes = sorted({span.node for span, _, _ in spans}, reverse=True)
     figure, axes = new_figure("Raft roles of the managers", height=1.2 + 0.5 * max(len(nodes), 1))
     mark_events(figure, records, end)
-    for span in spans:
+    for span, start, stop in spans:
         lane = nodes.index(span.node)
-        role = span.what.split(",")[0].removeprefix("pre")
-        width = span.end - span.start
+        role = span.role.removeprefix("pre")
+        width = stop - start
         axes.barh(
             lane,
             width,
-            left=span.start,
+            left=start,
             height=0.6,
             color=ROLES[role],
             edgecolor="white",
             linewidth=0.5,
         )
         if width > end / 40:
-            term = span.what.split(", " if width > end / 11 else " ")[-1]
+            term = f"term {span.term}" if width > end / 11 else str(span.term)
             colour = "white" if role == "leader" else "black"
-            middle = span.start + width / 2
+            middle = start + width / 2
             axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=8)
     axes.set_yticks(range(len(nodes)), nodes)
     for role, colour in ROLES.items():
         axes.plot([], [], color=colour, linewidth=6, label=role)
     axes.legend(frameon=False, fontsize=8, loc="upper left", bbox_to_anchor=(1, 1))
     rows: list[dict[str, Cell]] = [
-        {"node": span.node, "start": span.start, "end": span.end, "role": span.what}
-        for span in spans
+        {"node": span.node, "start": start, "end": stop, "role": f"{span.role}, term {span.term}"}
+        for span, start, stop in spans
     ]
     return Drawing(figure, ("node", "start", "end", "role"), rows)
 
 
-def plot_failed_requests(records: Iterable[Record], end: float) -> Drawing:
+def plot_failed_requests(records: Iterable[TraceRecord], end: float) -> Drawing:
     """Plot the failed requests per second of each traffic flow, and shade the periods with faults.
 
     A failed request is counted at the time when it was sent.
@@ -159,9 +149,9 @@ def plot_failed_requests(records: Iterable[Record], end: float) -> Drawing:
     mark_events(figure, records, end)
     flows: dict[str, Counter[int]] = {}
     for record in records:
-        if record["kind"] == "request.failed":
-            sent = round(record["t"] - record["duration"], 6)
-            flows.setdefault(record.get("flow") or record["service"], Counter())[int(sent)] += 1
+        if record.kind == "request.failed":
+            sent = round(record.seconds - record.get("duration"), 6)
+            flows.setdefault(record.get("flow") or record.get("service"), Counter())[int(sent)] += 1
     for number, (flow, counts) in enumerate(sorted(flows.items())):
         seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
         heights = [counts[int(second)] for second in seconds]
@@ -182,56 +172,20 @@ def plot_failed_requests(records: Iterable[Record], end: float) -> Drawing:
     return Drawing(figure, ("flow", "second", "failed"), rows)
 
 
-def find_fault_spans(records: Sequence[Record], end: float) -> list[Span]:
-    """Return the time span of each fault. A fault that is never healed lasts until `end`."""
-    spans = []
-    for number, fault_record in enumerate(records, 1):
-        ending = ENDINGS.get(fault_record["kind"])
-        if ending is not None:
-            ends = (
-                record["t"]
-                for record in islice(records, number, None)
-                if record["kind"] == ending
-                and record["node"] == fault_record["node"]
-                and record.get("fault") in (None, fault_record.get("fault"))
-                and (ending != "switch.restart" or record["targets"] == fault_record["targets"])
-            )
-            what = fault_record["kind"].split(".")[1]
-            spans.append(
-                Span(max(fault_record["t"], 0.0), next(ends, end), what, fault_record["node"])
-            )
-    return sorted(spans, key=lambda span: (span.start, span.end, span.node))
-
-
-def find_role_spans(records: Iterable[Record], end: float) -> list[Span]:
-    """Return the intervals of each manager's Raft roles, with gaps while it is crashed."""
-    changes: dict[str, list[tuple[float, str]]] = {}
-    for record in records:
-        node, t = record["node"], max(record["t"], 0.0)
-        if record["kind"] == "raft.role":
-            role = f"{record['role']}, term {record['term']}"
-            changes.setdefault(node, []).append((t, role))
-        elif record["kind"] == "process.crash" and node in changes:
-            changes[node].append((t, ""))
-    return [
-        Span(start, stop, role, node)
-        for node, known in sorted(changes.items())
-        for (start, role), (stop, _) in pairwise([*known, (end, "")])
-        if role and stop > start
-    ]
-
-
-def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
+def mark_events(figure: Figure, records: Iterable[TraceRecord], end: float) -> None:
     """Add a run's time axis to a figure: shade faults, number events, and list them below."""
-    marked = [record for record in records if record["kind"] in _MARKED]
-    spans, marks = find_fault_spans(marked, end), build_event_labels(marked)
+    history = RunHistory(records)
+    spans = [
+        (_to_seconds(fault.start, end), _to_seconds(fault.end, end)) for fault in history.faults
+    ]
+    marks = build_event_labels(records, history)
     for axes in figure.axes:
         axes.set_xlim(0, end or 1)
-        for span in spans:
-            axes.axvspan(span.start, span.end, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
+        for start, stop in spans:
+            axes.axvspan(start, stop, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
         instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
-    has_waited = any(record["kind"] == "swarm.converged" for record in marked)
+    has_waited = any(record.kind == "swarm.converged" for record in records)
     origin = "had converged" if has_waited else "was up"
     figure.axes[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not marks:
@@ -261,7 +215,9 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
     figure.set_figheight(figure.get_figheight() + 0.2 + 0.14 * len(lines))
 
 
-def build_event_labels(records: Iterable[Record]) -> list[tuple[float, str]]:
+def build_event_labels(
+    records: Iterable[TraceRecord], history: RunHistory
+) -> list[tuple[float, str]]:
     """Return the time and label of each scenario event.
 
     Faults and commands that no event caused are included too, such as the faults of a hunt or the
@@ -270,42 +226,37 @@ def build_event_labels(records: Iterable[Record]) -> list[tuple[float, str]]:
     marks: list[tuple[float, str]] = []
     last_event = -inf
     for record in records:
-        t, kind = record["t"], record["kind"]
+        t, kind = record.seconds, record.kind
         if kind == "event":
             last_event = t
-            name = f"{record['id']}: " if record.get("id") else ""
-            marks.append((t, truncate_to_one_line(name + record["text"])))
-        elif kind in ENDINGS and t > last_event:
-            marks.append((t, f"{kind.partition('.')[2]} {record['node']}".strip()))
-        elif kind == "call" and _CHANGES.search(record["method"]) and not record["event"]:
-            began = t - record["duration"]
+            name = f"{record.get('id')}: " if record.get("id") else ""
+            marks.append((t, truncate_to_one_line(name + record.get("text"))))
+        elif kind == "call" and _CHANGES.search(record.get("method")) and not record.get("event"):
+            began = t - record.get("duration")
             if began > last_event + 1e-6:
-                marks.append((began, truncate_to_one_line(record["method"])))
+                marks.append((began, truncate_to_one_line(record.get("method"))))
+    event_times = {t for t, _ in marks}
+    marks += [
+        (fault.start / SECOND, truncate_to_one_line(describe_fault_span(fault)))
+        for fault in history.faults
+        if fault.start / SECOND not in event_times
+    ]
     return sorted(marks, key=lambda mark: mark[0])
 
 
-def _count_running_by_service(records: Iterable[Record]) -> dict[str, _Counts]:
-    running: dict[tuple[str, str], Record] = {}
+def _count_running_by_service(history: RunHistory) -> dict[str, _Counts]:
+    containers = history.containers.values()
+    changes = [(container.start, 1, container) for container in containers]
+    changes += [
+        (container.end, -1, container) for container in containers if container.end is not None
+    ]
     steps: dict[str, _Counts] = {}
-
-    def count(container: Record, change: int, t: float) -> None:
-        known = steps.setdefault(container["service"], [])
-        counts = Counter({container.get("image", ""): change})
+    for at, change, container in sorted(changes, key=itemgetter(0)):
+        known, t = steps.setdefault(container.service, []), max(at, 0) / SECOND
+        counts = Counter({container.image: change})
         if known:
             counts = (known.pop() if known[-1][0] == t else known[-1])[1] + counts
         known.append((t, counts))
-
-    for record in records:
-        t, key = max(record["t"], 0.0), (record["node"], record.get("task", ""))
-        if record["kind"] == "engine.container":
-            if record["action"] == "start" and key not in running:
-                running[key] = record
-                count(record, 1, t)
-            elif record["action"] in ("die", "remove") and key in running:
-                count(running.pop(key), -1, t)
-        elif record["kind"] == "process.crash" and record.get("containers") is None:
-            for lost in [known for known in running if known[0] == record["node"]]:
-                count(running.pop(lost), -1, t)
     return dict(sorted(steps.items()))
 
 
@@ -319,7 +270,7 @@ class ExposureSpan(NamedTuple):
     service: str
 
 
-def find_exposure_spans(records: Iterable[Record], end: float) -> list[ExposureSpan]:
+def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[ExposureSpan]:
     """Return the intervals in which nodes held secrets or configs, sorted by name and node."""
     held: dict[tuple[str, str], tuple[float, str]] = {}
     spans: list[ExposureSpan] = []
@@ -329,19 +280,19 @@ def find_exposure_spans(records: Iterable[Record], end: float) -> list[ExposureS
         spans.append(ExposureSpan(*key, start, t, service))
 
     for record in records:
-        object_type, _, step = record["kind"].partition(".")
-        t, node = max(record["t"], 0.0), record["node"]
-        if record["kind"] == "process.crash":
+        object_type, _, step = record.kind.partition(".")
+        t, node = max(record.seconds, 0.0), record.node
+        if record.kind == "process.crash":
             for key in [key for key in held if key[1] == node]:
                 close(key, t)
         elif object_type in ("secret", "config"):
             name = (
-                f"{record[object_type]}"
+                f"{record.get(object_type)}"
                 if object_type == "secret"
-                else f"{record[object_type]} (config)"
+                else f"{record.get(object_type)} (config)"
             )
             if step == "delivered":
-                held.setdefault((name, node), (t, record["service"]))
+                held.setdefault((name, node), (t, record.get("service")))
             elif (name, node) in held:
                 close((name, node), t)
     for key in list(held):
@@ -349,7 +300,7 @@ def find_exposure_spans(records: Iterable[Record], end: float) -> list[ExposureS
     return sorted(spans)
 
 
-def plot_secret_exposure(records: Iterable[Record], end: float) -> Drawing:
+def plot_secret_exposure(records: Iterable[TraceRecord], end: float) -> Drawing:
     """Plot which nodes held each secret or config over time."""
     spans = find_exposure_spans(records, end)
     lanes = sorted({(span.name, span.node): None for span in spans}, reverse=True)

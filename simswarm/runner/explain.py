@@ -7,10 +7,8 @@ pending task the decision is repeated at the given time.
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.runner import ScenarioRunner
@@ -130,7 +128,7 @@ def _list_task_records(trace: Iterable[TraceRecord], path: TaskPath) -> list[Tra
     return records
 
 
-def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
+def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[TraceRecord]:
     """Rerun a scenario with tracing enabled for one request and its downstream calls.
 
     The run continues until the request has ended and the tables have changed.
@@ -142,7 +140,7 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[st
     while traffic.traced and runner.end < end:
         runner.advance(runner.end + SECOND)
     runner.advance(min(end, runner.end + AFTERMATH))
-    return [json.loads(record.line()) for record in runner.world.trace]
+    return runner.world.trace
 
 
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:

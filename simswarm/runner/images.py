@@ -91,12 +91,13 @@ class ImageEventHandler:
         self._require_digests("registry")
         token = object()
         self._outages = [*self._outages, token] if action.down else []
-        self._world.registry.is_down = action.down
+        self._world.set_registry(is_down=action.down)
         return partial(self._end_outage, token)
 
     def _end_outage(self, token: object) -> None:
-        self._outages = [other for other in self._outages if other is not token]
-        self._world.registry.is_down = bool(self._outages)
+        if token in self._outages:
+            self._outages.remove(token)
+            self._world.set_registry(is_down=bool(self._outages), undone=True)
 
     @property
     def is_registry_down(self) -> bool:

@@ -53,6 +53,7 @@ def build_failure_fields(outcome: Outcome) -> dict[str, Field]:
         "cause": cause or None,
         "caller": origin.caller or None,
         "callee": origin.callee or None,
+        "callee_down": origin.is_callee_down,
     }
 
 

@@ -420,6 +420,7 @@ class TrafficRunner:
             cause=outcome.cause or None,
             sent=(outcome.sent - self._world.origin) / SECOND,
             duration=outcome.latency / SECOND,
+            culprit=outcome.culprit,
         )
         for call in outcome.calls:
             self._record_traced_call(request, call, depth + 1)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 import simswarm
 from simswarm.cli import show
 from simswarm.cli.app import run
+from simswarm.report.history import RunHistory
 from simswarm.report.timeline import build_event_labels
 from simswarm.scenario.assumptions import Assumption, format_assumption_report
 from simswarm.scenario.loading.load import check
@@ -105,10 +104,8 @@ def test_too_few_eligible_nodes_for_the_replicas_get_a_hint():
 
 def test_plots_name_an_event_by_its_id():
     event = "{id: release, at: 1s, deploy: {services: {web: {image: 'x:1'}}}}"
-    records = [
-        json.loads(record.line()) for record in simswarm.run(f"{SMALL}events: [{event}]").records
-    ]
-    assert build_event_labels(records) == [(1.0, "release: stack deploy")]
+    records = simswarm.run(f"{SMALL}events: [{event}]").records
+    assert build_event_labels(records, RunHistory(records)) == [(1.0, "release: stack deploy")]
 
 
 def test_invariants_that_stopped_for_the_same_reason_share_one_line(monkeypatch):

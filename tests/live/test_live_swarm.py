@@ -281,7 +281,6 @@ def test_six_replicas_survive_the_leader_and_a_worker_with_the_verdicts_of_the_s
     records = [json.loads(line) for line in trace.read_text().splitlines()]
     started = [record for record in records if record["kind"] == "engine.container"]
     assert {one["image"] for one in started} == {"shop/web:1"}
-    # A host without power reports no `die`: the record of its crash ends its containers.
     crashes = {
         record["node"]: record["t"] for record in records if record["kind"] == "process.crash"
     }

@@ -13,7 +13,7 @@ from simswarm.live.hosts.task_images import RealImage
 from simswarm.live.options import LiveOptions
 from simswarm.live.outlooks import Outlooks
 from simswarm.live.session import run_live
-from simswarm.live.supervisor.listens import ListenRecordBuffer
+from simswarm.live.supervisor.containers import ContainerRecords
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.support import check_live_support
 from simswarm.runner.runner import ScenarioRunner
@@ -233,8 +233,8 @@ def test_only_sockets_that_others_can_reach_count_as_listening():
 def test_a_container_listens_only_after_its_start():
     listens = Observed(1, "engine.listen", (("task", "t1"),))
     starts = Observed(2, "engine.container", (("task", "t1"), ("action", "start")))
-    early = ListenRecordBuffer()
-    found = [early.reorder_entry(one) for one in (listens, starts, listens)]
+    early = ContainerRecords()
+    found = [early.complete_entry("w1", one) for one in (listens, starts, listens)]
     assert found == [[], [starts, listens], [listens]]
 
 
@@ -305,3 +305,21 @@ def test_stubs_and_real_images_leave_the_records_of_a_simulation(machine, images
         return found
 
     assert lives(run.trace) == lives(ScenarioRunner(scenario).run().trace)
+
+
+def test_a_crash_ends_the_containers_that_it_kills():
+    records = ContainerRecords()
+    for node, task, action in (
+        ("w1", "a", "start"),
+        ("w2", "b", "start"),
+        ("w1", "c", "start"),
+        ("w1", "c", "die"),
+    ):
+        records.complete_entry(
+            node, Observed(1, "engine.container", (("task", task), ("action", action)))
+        )
+    dockerd_only = Observed(2, "process.crash", (("containers", "run"),))
+    assert records.complete_entry("w1", dockerd_only) == [dockerd_only]
+    crash = Observed(3, "process.crash", (("lose", "unsynced"),))
+    die = Observed(3, "engine.container", (("task", "a"), ("action", "die"), ("exit_code", 255)))
+    assert records.complete_entry("w1", crash) == [crash, die]

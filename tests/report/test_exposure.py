@@ -3,11 +3,7 @@
 from __future__ import annotations
 
 from simswarm.report.timeline import ExposureSpan, find_exposure_spans, plot_secret_exposure
-
-
-def record(t, node, kind, **fields):
-    return {"t": t, "node": node, "kind": kind, **fields}
-
+from tests.report.records import record
 
 RECORDS = [
     record(1.0, "w1", "secret.delivered", secret="pw", service="db"),

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from simswarm.report.request import explain_request
 from simswarm.report.timeline import plot_failed_requests
+from tests.report.records import record
 
 
-def failure(t, error):
-    return {"t": t, "node": "w1", "kind": "request.failed", "service": "web", "error": error}
+def failure(t, error, **fields):
+    return record(t, "w1", "request.failed", service="web", error=error, **fields)
 
 
 def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_sent():
     records = [
-        failure(1.2, "refused") | {"flow": "phones", "duration": 0.001},
-        failure(1.3, "refused") | {"flow": "customers", "duration": 0.001},
-        failure(6.9, "timed out") | {"flow": "phones", "duration": 5.0},
+        failure(1.2, "refused", flow="phones", duration=0.001),
+        failure(1.3, "refused", flow="customers", duration=0.001),
+        failure(6.9, "timed out", flow="phones", duration=5.0),
     ]
     drawing = plot_failed_requests(records, 10.0)
     assert [tuple(row.values()) for row in drawing.rows] == [
@@ -29,16 +30,20 @@ def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_s
 
 def test_a_failed_request_is_explained_by_the_tables_of_its_node():
     web = {"service": "web", "task": "t1", "name": "web.3.t1", "address": "10.0.0.9"}
-    way = {"node": "w2", "request": 7, "address": "10.0.0.9", "target": "w3", "name": "web"}
+    way = {"request": 7, "address": "10.0.0.9", "target": "w3", "name": "web"}
     way |= {"balancer": "10.0.0.2", "age": 0, "duration": 1.0, "error": "timed out"}
-    way |= {"caller": None, "answerer": None}
+    way |= {"caller": None}
+    call = {"cause": "w3 is down", "culprit": "target_down"}
+    request = {"cause": "web is down", "callee_down": True}
     records = [
-        {"t": 5.0, "node": "w2", "kind": "overlay.record", "action": "add", **web},
-        {"t": 30.0, "node": "w3", "kind": "process.crash"},
-        {"t": 32.0, "kind": "request.call", "depth": 0, "sent": 31.0, "cause": "w3 is down", **way},
-        {"t": 32.0, "kind": "request.failed", "service": "web", "attempts": 1, "via": "vip", **way}
-        | {"cause": "web is down"},
-        {"t": 36.0, "node": "w2", "kind": "overlay.record", "action": "remove", **web},
+        record(5.0, "w2", "overlay.record", action="add", **web),
+        record(30.0, "w3", "process.crash"),
+        record(30.0, "w3", "fault.begin", id=1, cause="process.crash"),
+        record(32.0, "w2", "request.call", depth=0, sent=31.0, **call, **way),
+        record(
+            32.0, "w2", "request.failed", service="web", attempts=1, via="vip", **request, **way
+        ),
+        record(36.0, "w2", "overlay.record", action="remove", **web),
     ]
     assert explain_request(records, 8) is None
     assert explain_request(records, 7) == [

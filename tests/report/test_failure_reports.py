@@ -10,7 +10,6 @@ import simswarm
 from simswarm.api import resolve_scenario
 from simswarm.report.request import explain_request
 from simswarm.report.story import Story
-from simswarm.swarm.base.time import SECOND
 from tests.report.test_recovery_story import FLOW, record
 
 SWARM_UP = record(0, "swarm.up", leader="m1", term=1)
@@ -59,13 +58,12 @@ def test_other_gaps_separate_outages(records):
     ("change", "cause"),
     [
         (record(3, "expect"), "db has no reachable task"),
-        (record(3, "process.crash", lose="unsynced"), "db is down"),
         (record(3, "engine.listen", task="t", listening=False), "db is down"),
         (record(3, "engine.container", task="t", action="die"), "db is down"),
     ],
 )
 def test_a_service_is_not_called_down_while_its_container_serves(change, cause):
-    failure = {**FLOW, "cause": "db is down", "callee": "db"}
+    failure = {**FLOW, "cause": "db is down", "callee": "db", "callee_down": True}
     request = {"request": 1, "via": "vip", "attempts": 1, "error": "refused", "duration": 0}
     records = [
         record(1, "engine.container", task="t", service="db", action="start"),
@@ -75,12 +73,7 @@ def test_a_service_is_not_called_down_while_its_container_serves(change, cause):
         record(5, "request.failed", **failure, **request),
     ]
     assert Story().tell([SWARM_UP, *records])[-1].text.endswith(f"fail: {cause} (refused)")
-    rows = [
-        {"t": record.t / SECOND, "node": record.node, "kind": record.kind}
-        | dict(zip(record.names, record.values, strict=True))
-        for record in records
-    ]
-    assert explain_request(rows, 1)[0].endswith(f"because {cause}")
+    assert explain_request(records, 1)[0].endswith(f"because {cause}")
 
 
 def run_with_failed_command(*expect):

@@ -7,18 +7,17 @@ from simswarm.cli.app import run
 from simswarm.report.figure import read_csv
 from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
 from simswarm.swarm.base.errors import InvalidSpec
+from tests.report.records import record
 
-TASK = {"kind": "overlay.record", "network": "n", "task": "x", "name": "web.1.x", "service": "web"}
+TASK = {"network": "n", "task": "x", "name": "web.1.x", "service": "web"}
 RECORDS = [
-    *(
-        {"t": 0, "node": n, "kind": "overlay.network", "network": "n", "action": "join"}
-        for n in "abc"
-    ),
-    {"t": 1, "node": "a", "action": "add", **TASK},
-    {"t": 2, "node": "b", "action": "add", **TASK},
-    {"t": 4, "node": "c", "action": "add", **TASK},
-    {"t": 5, "node": "a", "kind": "process.crash", "targets": ["a"], "lose": "nothing"},
-    {"t": 9, "node": "b", "action": "remove", **TASK},
+    *(record(0, node, "overlay.network", network="n", action="join") for node in "abc"),
+    record(1, "a", "overlay.record", action="add", **TASK),
+    record(2, "b", "overlay.record", action="add", **TASK),
+    record(4, "c", "overlay.record", action="add", **TASK),
+    record(5, "a", "process.crash", targets=("a",), lose="nothing"),
+    record(5, "a", "engine.container", task="x", action="die"),
+    record(9, "b", "overlay.record", action="remove", **TASK),
 ]
 
 

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from simswarm.report.figure import read_csv
+from simswarm.report.history import RunHistory
 from simswarm.report.timeline import (
-    Span,
     build_event_labels,
-    find_fault_spans,
-    find_role_spans,
     plot_raft_roles,
     plot_running_tasks,
 )
+from simswarm.swarm.base.time import SECOND
+from tests.report.records import record
 
 
-def record(t, node, kind, **fields):
-    return {"t": t, "node": node, "kind": kind, **fields}
-
-
-def container(t, node, task, action):
-    return record(t, node, "engine.container", service="web", task=task, action=action)
+def container(t, node, task, action, service="web", **fields):
+    return record(t, node, "engine.container", service=service, task=task, action=action, **fields)
 
 
 RECORDS = [
@@ -27,27 +23,32 @@ RECORDS = [
     container(1.0, "m1", "a", "start"),
     container(1.5, "w1", "b", "start"),
     record(10.0, "m1", "process.crash", targets=("m1",)),
+    record(10.0, "m1", "fault.begin", id=1, cause="process.crash"),
+    container(10.0, "m1", "a", "die"),
     record(22.0, "m2", "raft.role", role="candidate", term=3, leader=None),
     record(22.1, "m2", "raft.role", role="leader", term=3, leader="m2"),
     container(30.0, "w2", "c", "start"),
     container(35.0, "w1", "b", "die"),
     record(40.0, "m1", "process.restart", targets=("m1",)),
+    record(40.0, "m1", "fault.end", id=1),
     record(41.0, "m1", "raft.role", role="follower", term=3, leader="m2"),
     record(50.0, "", "network.partition", targets=("m1", "m2")),
+    record(50.0, "", "fault.begin", id=2, cause="network.partition"),
 ]
 
 
 def test_a_fault_lasts_until_it_is_undone_or_the_run_ends():
-    assert find_fault_spans(RECORDS, 60.0) == [
-        Span(10.0, 40.0, "crash", "m1"),
-        Span(50.0, 60.0, "partition", ""),
+    assert [(span.start, span.end, span.record.kind) for span in RunHistory(RECORDS).faults] == [
+        (10 * SECOND, 40 * SECOND, "process.crash"),
+        (50 * SECOND, None, "network.partition"),
     ]
 
 
 def test_a_crashed_manager_has_no_role():
-    assert [span for span in find_role_spans(RECORDS, 60.0) if span.node == "m1"] == [
-        Span(0.0, 10.0, "leader, term 2", "m1"),
-        Span(41.0, 60.0, "follower, term 3", "m1"),
+    rows = [tuple(row.values()) for row in plot_raft_roles(RECORDS, 60.0).rows]
+    assert [row for row in rows if row[0] == "m1"] == [
+        ("m1", 0.0, 10.0, "leader, term 2"),
+        ("m1", 41.0, 60.0, "follower, term 3"),
     ]
 
 
@@ -68,9 +69,9 @@ def test_the_lanes_show_every_manager(tmp_path):
 
 def test_each_service_has_a_panel_that_shows_its_images():
     records = [
-        container(1.0, "w1", "a", "start") | {"image": "web:1"},
-        container(1.0, "w1", "d", "start") | {"image": "db:1", "service": "db"},
-        container(5.0, "w1", "b", "start") | {"image": "web:2"},
+        container(1.0, "w1", "a", "start", image="web:1"),
+        container(1.0, "w1", "d", "start", image="db:1", service="db"),
+        container(5.0, "w1", "b", "start", image="web:2"),
         container(6.0, "w1", "a", "die"),
         record(7.0, "w1", "process.crash", containers="keep"),
     ]
@@ -88,23 +89,16 @@ def test_every_event_is_marked_once():
         record(1.5, "m1", "call", method="node update --availability drain w1", **call),
         record(2.0, "", "event", text="crash w2 $a_$"),
         record(2.0, "w2", "process.crash"),
+        record(2.0, "w2", "fault.begin", id=1, cause="process.crash"),
         record(3.5, "m1", "call", method="service ls", **call),
         record(4.5, "m1", "call", method="service scale web=2", **call),
         record(5.0, "m2", "process.pause"),
+        record(5.0, "m2", "fault.begin", id=2, cause="process.pause"),
     ]
-    assert [t for t, _ in build_event_labels(records)] == [1.0, 2.0, 4.0, 5.0]
+    assert [t for t, _ in build_event_labels(records, RunHistory(records))] == [1.0, 2.0, 4.0, 5.0]
     drawing = plot_running_tasks(records, 10.0)
     assert "(1) 1.0 s: drain w1" in drawing.figure.get_supxlabel()
     assert drawing._repr_png_().startswith(b"\x89PNG")
-
-
-def test_a_network_fault_outlasts_the_end_of_another():
-    records = [
-        record(1.0, "", "network.link", fault=1),
-        record(2.0, "", "network.partition", fault=2),
-        record(3.0, "", "network.heal", fault=2),
-    ]
-    assert [span.end for span in find_fault_spans(records, 9.0)] == [9.0, 3.0]
 
 
 def test_narrow_bars_name_their_term_and_the_shading_is_explained():

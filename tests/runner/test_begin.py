@@ -6,6 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.check.invariant import Invariant
+from simswarm.report.history import RunHistory
 from simswarm.report.timeline import build_event_labels
 from simswarm.runner.cluster import NotConverged
 from simswarm.runner.explain import explain_task
@@ -177,11 +178,8 @@ def test_a_swarm_that_is_not_formed_is_refused():
 
 def test_plots_name_a_deploy_by_its_id():
     event = "events: [{id: v2, at: 1s, deploy: {stack: {services: {web: {image: 'web:2'}}}}}]"
-    records = [
-        {"t": record.t / 1e9, "kind": record.kind, "node": record.node, **dict(record.fields)}
-        for record in simswarm.run(text(more=f"until: 2s\n{event}")).records
-    ]
-    assert build_event_labels(records) == [(1.0, "v2: stack deploy")]
+    records = simswarm.run(text(more=f"until: 2s\n{event}")).records
+    assert build_event_labels(records, RunHistory(records)) == [(1.0, "v2: stack deploy")]
 
 
 @pytest.mark.slow

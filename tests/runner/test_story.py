@@ -456,8 +456,11 @@ def test_the_story_says_which_part_of_the_network_heals():
     lines = told(
         *((node, "process.boot", {}) for node in ("m1", "w1", "w2")),
         ("", "network.partition", {"groups": ("w1", "m1,w2"), "fault": 1}),
+        ("", "fault.begin", {"id": 1, "cause": "network.partition"}),
         ("", "network.partition", {"groups": ("w2", "m1,w1"), "fault": 2}),
+        ("", "fault.begin", {"id": 2, "cause": "network.partition"}),
         ("", "network.heal", {"targets": (), "fault": 2}),
+        ("", "fault.end", {"id": 2}),
         ("", "network.heal", {"targets": ("w1", "m1", "w2"), "groups": ("w1", "m1,w2")}),
         ("", "network.heal", {"targets": ("w1",)}),
         ("", "network.heal", {"targets": ("m1", "w1", "w2")}),
@@ -473,7 +476,6 @@ def test_the_story_says_which_part_of_the_network_heals():
 @pytest.mark.parametrize(
     ("kind", "fields", "is_stopped"),
     [
-        ("process.crash", {"lose": "unsynced"}, True),
         ("engine.container", {"task": "t1", "action": "die"}, True),
         ("process.crash", {"lose": "nothing", "containers": "run"}, False),
     ],

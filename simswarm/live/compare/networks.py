@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from simswarm.report.knowledge import Periods, Record, TaskListings
+from simswarm.report.knowledge import Periods, TaskListings
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import INGRESS
 
 BY_LABEL = "*"
@@ -50,7 +51,9 @@ class Networks:
     """The requests to each service, by service name."""
 
 
-def extract_network_observations(records: Sequence[Record], rates: Mapping[str, float]) -> Networks:
+def extract_network_observations(
+    records: Sequence[TraceRecord], rates: Mapping[str, float]
+) -> Networks:
     """Extract the network observations from a trace; `rates` has requests/s by service."""
     knowledge = TaskListings(records)
     found = Networks(died=knowledge.ended)
@@ -61,17 +64,17 @@ def extract_network_observations(records: Sequence[Record], rates: Mapping[str, 
             found.watched.setdefault(task.service, {}).update(knowledge.attached[task.network])
     failed: dict[str, list[float]] = {}
     for record in records:
-        t, host = record["t"], record["node"]
-        match record["kind"]:
+        t, host = record.seconds, record.node
+        match record.kind:
             case "overlay.record":
-                had_address.add((host, record["service"]))
-            case "request.failed" if (host, record["service"]) in had_address:
-                failed.setdefault(record["service"], []).append(t - record["duration"])
+                had_address.add((host, record.get("service")))
+            case "request.failed" if (host, record.get("service")) in had_address:
+                failed.setdefault(record.get("service"), []).append(t - record.get("duration"))
             case "process.crash":
                 had_address = {pair for pair in sorted(had_address) if pair[0] != host}
             case "gossip.member":
-                absent = found.absent.setdefault((host, record["subject"]), Periods())
-                absent.set(t, record["to"] in ("dead", "left"))
+                absent = found.absent.setdefault((host, record.get("subject")), Periods())
+                absent.set(t, record.get("to") in ("dead", "left"))
     for service in dict.fromkeys(task.service for task in knowledge.tasks.values()):
         if rate := rates.get(service, rates.get(BY_LABEL)):
             found.requests[service] = Requests(rate, tuple(failed.get(service, ())))

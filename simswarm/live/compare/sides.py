@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-import msgspec
-
 from simswarm.live.compare.history import History, Source
 from simswarm.live.compare.tolerances import TIME_PRECISION
-from simswarm.live.compare.traced import USED_KINDS, read_trace
+from simswarm.live.compare.traced import read_trace
 from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.result import Json
@@ -34,7 +32,7 @@ def read_bundle_history(bundle: Bundle) -> History:
     require_supported_scenario(scenario)
     try:
         end = float(bundle.result["simulated_seconds"])
-        history = read_trace(bundle.path.name, bundle.records(), end, scenario)
+        history = read_trace(bundle.path.name, bundle.trace(), end, scenario)
         source = get_run_kind(bundle.result)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         raise ScenarioError(
@@ -101,7 +99,5 @@ def _zero_pull_times(event: Event) -> Event:
 
 def read_run_history(run: Run) -> History:
     """Read the history of a simulated run."""
-    decode = msgspec.json.Decoder().decode
-    records = (decode(record.line()) for record in run.records if record.kind in USED_KINDS)
     end = float(run.result["simulated_seconds"])
-    return read_trace(f"seed {run.seed}", records, end, run.scenario)
+    return read_trace(f"seed {run.seed}", run.records, end, run.scenario)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from simswarm.live.compare.history import (
@@ -24,8 +24,8 @@ from simswarm.report import knowledge
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import TraceRecord
 
-Record = Mapping[str, Any]
 FAULTS = {
     "process.crash": "crash",
     "process.restart": "boot",
@@ -44,16 +44,18 @@ USED_KINDS = frozenset(
 """The kinds of trace records that a history is built from."""
 
 
-def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scenario) -> History:
+def read_trace(
+    name: str, records: Iterable[TraceRecord], end: float, scenario: Scenario
+) -> History:
     """Build a run's `History` from its trace records.
 
     Args:
         name: the name of the run.
-        records: the records as JSON objects.
+        records: the records of its trace.
         end: when the run ended.
         scenario: the scenario that was run.
     """
-    relevant = [record for record in records if record["kind"] in USED_KINDS]
+    relevant = [record for record in records if record.kind in USED_KINDS]
     initial_labels = [
         (0.0, node, key, value)
         for node, own in scenario.cluster.nodes.items()
@@ -64,25 +66,29 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
         to = flow.to.name if isinstance(flow.to, Named) else BY_LABEL
         rates[to] = rates.get(to, 0.0) + SECOND / flow.rate.interval
     tasks = tuple(_extract_task_histories(relevant))
-    calls = [record for record in relevant if record["kind"] == "call" and not record.get("error")]
-    roles = [record for record in relevant if record["kind"] == "node.role"]
-    leads = [record for record in relevant if record["kind"] == "raft.role"]
+    calls = [record for record in relevant if record.kind == "call" and not record.get("error")]
+    roles = [record for record in relevant if record.kind == "node.role"]
+    leads = [record for record in relevant if record.kind == "raft.role"]
     return History(
         name=name,
         steps=tuple(sorted(_extract_steps(relevant), key=lambda step: step.t)),
         tasks=tasks,
         nodes=tuple(_extract_node_changes(relevant)),
         updates=tuple(
-            UpdateChange(record["t"], record["service"], record["to"], record["message"])
+            UpdateChange(
+                record.seconds, record.get("service"), record.get("to"), record.get("message")
+            )
             for record in relevant
-            if record["kind"] == "service.update" and record["to"]
+            if record.kind == "service.update" and record.get("to")
         ),
         leaders=tuple(
-            leader_changes((lead["t"], lead["node"]) for lead in leads if lead["role"] == "leader")
+            leader_changes(
+                (lead.seconds, lead.node) for lead in leads if lead.get("role") == "leader"
+            )
         ),
         managers=frozenset(
-            [role["subject"] for role in roles if role["to"] == "manager"]
-            + [lead["node"] for lead in leads]
+            [role.get("subject") for role in roles if role.get("to") == "manager"]
+            + [lead.node for lead in leads]
         ),
         end=end,
         networks=extract_network_observations(relevant, rates),
@@ -93,15 +99,15 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
         labels=(
             *initial_labels,
             *(
-                (call["t"], *change)
+                (call.seconds, *change)
                 for call in calls
-                for change in parse_label_changes(call["method"])
+                for change in parse_label_changes(call.get("method"))
             ),
         ),
     )
 
 
-def _extract_steps(records: Iterable[Record]) -> Iterator[Step]:
+def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
     """Return the commands and faults in a trace.
 
     A retried command gets the timestamp of its first attempt, as it does in recordings.
@@ -109,64 +115,74 @@ def _extract_steps(records: Iterable[Record]) -> Iterator[Step]:
     groups: dict[Any, list[str]] = {}
     tried: dict[str, float] = {}
     for record in records:
-        kind, t = record["kind"], record["t"]
+        kind, t = record.kind, record.seconds
         if kind == "call":
-            line = record["method"]
+            line = record.get("method")
             began = tried.setdefault(line, round(t - float(record.get("duration") or 0), 6))
             if not record.get("error"):
                 del tried[line]
-                steps = parse_command_steps(began, line, record["target"] or "", t - began)
+                steps = parse_command_steps(began, line, record.get("target") or "", t - began)
                 yield from (step for step in steps if step.verb != "create")
-        elif kind == "service.spec" and record["action"] == "create":
+        elif kind == "service.spec" and record.get("action") == "create":
             # created by a command, or by the scenario's own stack
-            name = record["service"]
+            name = record.get("service")
             yield Step(t, "create", name, f"service create {name}")
-        elif kind == "event" and record["action"] == "container" and record["targets"]:
-            service = record["text"].removeprefix("container ").partition(".")[0]
-            yield Step(t, END_CONTAINER, service, record["text"])
+        elif kind == "event" and record.get("action") == "container" and record.get("targets"):
+            service = record.get("text").removeprefix("container ").partition(".")[0]
+            yield Step(t, END_CONTAINER, service, record.get("text"))
         elif kind in FAULTS:
-            for node in record["targets"]:
+            for node in record.get("targets"):
                 yield Step(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
         elif kind == "network.partition":
             # all nodes outside the largest part are cut off
-            parts = sorted((group.split(",") for group in record["groups"]), key=len)
-            groups[record["fault"]] = [node for part in parts[:-1] for node in part]
-            for node in groups[record["fault"]]:
+            parts = sorted((group.split(",") for group in record.get("groups")), key=len)
+            groups[record.get("fault")] = [node for part in parts[:-1] for node in part]
+            for node in groups[record.get("fault")]:
                 yield Step(t, "cut off", node, f"cut off {node}", on_node=True)
         elif kind == "network.heal":
-            ended = [record["fault"]] if record["fault"] is not None else list(groups)
+            ended = [record.get("fault")] if record.get("fault") is not None else list(groups)
             for node in [node for fault in ended for node in groups.pop(fault, [])]:
                 yield Step(t, "reconnect", node, f"reconnect {node}", on_node=True)
 
 
-def _extract_task_histories(records: Iterable[Record]) -> Iterator[TaskHistory]:
-    by_task: dict[str, list[Record]] = {}
+def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHistory]:
+    by_task: dict[str, list[TraceRecord]] = {}
     for record in records:
-        if record["kind"] in ("task.state", "task.message", "task.removed"):
-            by_task.setdefault(record["task"], []).append(record)
+        if record.kind in ("task.state", "task.message", "task.removed"):
+            by_task.setdefault(record.get("task"), []).append(record)
     for task_records in by_task.values():
         changes = []
         gone, first, desired, exit = None, task_records[0], "running", None
         for record in task_records:
-            if record["kind"] == "task.removed":
-                gone = record["t"]
+            if record.kind == "task.removed":
+                gone = record.seconds
                 continue
             desired = record.get("desired", desired)
             exit = record.get("exit_code", exit)
-            state = record.get("to") or record["state"]
-            node = record["assigned"] or ""
-            changes.append(TaskChange(record["t"], state, desired, record["error"], exit, node))
+            state = record.get("to", None) or record.get("state")
+            node = record.get("assigned") or ""
+            changes.append(
+                TaskChange(record.seconds, state, desired, record.get("error"), exit, node)
+            )
         if changes:
-            slot = str(first["slot"] or first["assigned"] or "")
+            slot = str(first.get("slot") or first.get("assigned") or "")
             image = first.get("image", "")
             yield TaskHistory(
-                first["service"], slot, image, first["t"], tuple(changes), gone, first["task"]
+                first.get("service"),
+                slot,
+                image,
+                first.seconds,
+                tuple(changes),
+                gone,
+                first.get("task"),
             )
 
 
-def _extract_node_changes(records: Iterable[Record]) -> Iterator[NodeChange]:
+def _extract_node_changes(records: Iterable[TraceRecord]) -> Iterator[NodeChange]:
     for record in records:
-        if record["kind"] == "node.state":
-            yield NodeChange(record["t"], record["subject"], record["to"], record["message"])
-        elif record["kind"] == "node.removed":
-            yield NodeChange(record["t"], record["subject"], "gone")
+        if record.kind == "node.state":
+            yield NodeChange(
+                record.seconds, record.get("subject"), record.get("to"), record.get("message")
+            )
+        elif record.kind == "node.removed":
+            yield NodeChange(record.seconds, record.get("subject"), "gone")

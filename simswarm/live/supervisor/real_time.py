@@ -22,8 +22,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.extras import needed_by
 from simswarm.live.hosts.links import list_latency_probe_pairs
+from simswarm.live.supervisor.containers import ContainerRecords
 from simswarm.live.supervisor.following import STALL, ObservationLostError
-from simswarm.live.supervisor.listens import ListenRecordBuffer
 from simswarm.live.supervisor.notes import DeduplicatedWarnings
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.effects import Field
@@ -47,6 +47,7 @@ from simswarm.worlds.live.watch import RaftActivity
 from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
+from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.machine.registry import Registry
@@ -105,7 +106,8 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The observers of the trace; append to this list before the first boot."""
         recorder = Recorder(env, "full", self.observers)
         faults = NetworkFaults(self._apply_faults)
-        super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
+        fault_log = FaultLog(lambda node, kind, fields: self.observe(node, kind, **dict(fields)))
+        super().__init__(env, recorder, fault_log, faults, Calls(env), Digest(hashes=False))
         self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
         """Called with a manager's name and the changes and index of an entry that it applied."""
         self.on_raft: Callable[[str, RaftActivity], None] = lambda *seen: None
@@ -135,7 +137,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The reason why each host's disk can't lose unsynced writes; empty if it can."""
         self.fault_warnings: dict[str, None] = {}
         """The faults that were weaker than the scenario asked for."""
-        self._early_listens = ListenRecordBuffer()
+        self._containers = ContainerRecords()
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_event_loop_exception)
@@ -220,6 +222,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         kind = "process.restart" if number > 1 else "process.boot"
         fields = ("targets", (name,)), ("boot", number)
         self.add_entry(name, Observed(at or time.monotonic_ns(), kind, fields))
+        self._fault_log.end(name, "process.crash")
 
     def _record_crash(
         self, name: str, lose: str, *, reason: str = "", containers: str = "die"
@@ -228,8 +231,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self._stopping.discard(name)
         if self._boots.pop(name, None) is not None and lose == "unsynced":
             return
-        more = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason=reason, **more)
+        self._fault_log.record_crash(name, lose, reason, containers)
         if lose == "unsynced" and (why := self._keeps_writes.get(name)):
             self.observe(name, "live.nothing_lost", reason=why)
             text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
@@ -389,7 +391,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
                 pass  # It happened between the record of the crash and the crash itself.
             case Observed():
-                for observed in self._early_listens.reorder_entry(entry):
+                for observed in self._containers.complete_entry(node, entry):
                     self._recorder.record(node, observed.kind, observed.fields)
 
     def add_result_callback(self, work: Future[T], on_result: Callable[[T], object]) -> None:

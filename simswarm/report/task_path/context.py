@@ -6,11 +6,10 @@ import re
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from simswarm.report.node_objects import NodeObjects
+from simswarm.report.history import RunHistory
 from simswarm.report.task_path.path import Step, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
-from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -37,8 +36,6 @@ class SpecChange:
     """The calls that may have caused the change. A call is recorded only when it has ended."""
     is_call_certain: bool = False
     is_automatic_rollback: bool = False
-    is_rerun: bool = False
-    """True if the request left a job's spec unchanged, which still runs the job again."""
     paths: list[TaskPath] = field(default_factory=list)
     """The tasks that were created from this spec."""
 
@@ -48,7 +45,7 @@ class SpecChange:
         mode, replicas, image = record.get("mode"), record.get("replicas"), record.get("image")
         count = mode if mode != "replicated" else plural(replicas, "replica")
         spec = f"service {record.get('service')} ({count}, {shorten_digest(image)})"
-        text = f"began a new run of {spec}" if self.is_rerun else f"stored {spec}"
+        text = f"began a new run of {spec}" if record.get("action") == "rerun" else f"stored {spec}"
         if self.is_automatic_rollback:
             text = f"no request; an automatic rollback restored {spec}"
         elif len(self.calls) == 1:
@@ -76,25 +73,23 @@ class SwarmContext:
     def __init__(self) -> None:
         self.specs: dict[str, SpecChange] = {}
         """The current spec of each service."""
+        self.history = RunHistory()
         self._changes: list[SpecChange] = []
         self._committed: list[TraceRecord] = []
         """The changes of services and nodes, kept because a forced new cluster may lose some."""
         self._updates: dict[str, str | None] = {}
-        self._node_objects = NodeObjects()
         self._joined_at: dict[str, Instant] = {}
         """The time at which each machine's current node object was created."""
         self._node_states: dict[str, str] = {}
         self._old_node_states: dict[str, str] = {}
         """The state of the previous node object of each machine that has joined again."""
         self._drained: set[str] = set()
-        self._outages: dict[str, str] = {}
         self._without_session: set[str] = set()
-        self._roles: dict[str, str] = {}
 
     def on_record(self, record: TraceRecord) -> None:
         """Update the state with the next record of the trace."""
-        node = record.node
-        if self._node_objects.on_record(record):
+        self.history.on_record(record)
+        if self.history.is_about_old_node(record):
             if record.kind in ("node.state", "node.removed"):
                 self._old_node_states[record.get("subject")] = record.get("to", "removed")
             return
@@ -105,8 +100,10 @@ class SwarmContext:
             self._discard_changes_after(record.get("index"))
         elif record.kind == "call" and _SERVICE_WRITE.search(record.get("method")):
             self._on_call(record)
-        else:
-            self._on_process_record(node, record)
+        elif record.kind == "agent.session" and record.get("to") == "open":
+            self._without_session.discard(record.node)
+        elif record.kind in ("agent.session", "process.crash"):
+            self._without_session.add(record.node)
 
     def _discard_changes_after(self, index: int) -> None:
         """Rebuild the services and nodes from the changes up to Raft index `index`."""
@@ -146,25 +143,6 @@ class SwarmContext:
             case "node.availability":
                 self._drained.discard(record.get("subject"))
 
-    def _on_process_record(self, node: str, record: TraceRecord) -> None:
-        match record.kind:
-            case "process.crash":
-                self._outages[node] = f"Docker isn't running on {node}"
-                self._without_session.add(node)
-                self._roles[node] = ""
-            case "process.pause":
-                self._outages[node] = f"{node} is paused"
-            case "process.boot" | "process.restart" | "process.resume":
-                self._outages.pop(node, None)
-            case "agent.session" if record.get("to") == "open":
-                self._without_session.discard(node)
-            case "agent.session":
-                self._without_session.add(node)
-            case "raft.role":
-                self._roles[node] = record.get("role")
-            case "node.manager" if record.get("action") == "stop":
-                self._roles[node] = ""
-
     def _on_update_state(self, record: TraceRecord) -> None:
         service = record.get("service")
         self._updates[service] = record.get("to")
@@ -200,40 +178,21 @@ class SwarmContext:
             change.calls.append(call)
             for path in change.paths:
                 path.steps[0] = change.build_step()
-        self._attribute_job_reruns(call, start)
-
-    def _attribute_job_reruns(self, call: TraceRecord, start: Instant) -> None:
-        """Attribute new tasks to a call that updated their job, but left its spec unchanged."""
-        words = re.split(r"[\s=]+", _HOST_FLAG.sub("", call.get("method")))
-        for service, old in self.specs.items():
-            if not old.record.get("mode").endswith("-job") or old.record.t >= start:
-                continue
-            if words[0] == "stack":
-                is_updated = f"Updating service {service} " in (call.get("result") or "")
-            else:
-                is_updated = "create" not in words[:2] and service in words
-            if not is_updated:
-                continue
-            # The second step of a path is the creation of its task.
-            paths = [path for path in old.paths if path.steps[1].t >= start]
-            t = min([call.t, *(path.steps[1].t for path in paths)])
-            leaders = [node for node, role in self._roles.items() if role == "leader"]
-            node = leaders[0] if len(leaders) == 1 else call.node
-            record = replace(old.record, t=t, node=node)
-            self.specs[service] = rerun = SpecChange(record, [call], is_rerun=True, paths=paths)
-            for path in paths:
-                path.steps[0] = rerun.build_step()
 
     def describe_missing_leader(self) -> str | None:
         """Return a reason if the trace shows that no manager is leading."""
-        leaders = [node for node, role in self._roles.items() if role == "leader"]
-        if self._roles and all(node in self._outages for node in leaders):
+        history = self.history
+        if history.roles and all(node in history.outages for node in history.leaders):
             return "the swarm has no leader"
         return None
 
     def describe_outage(self, node: str) -> str | None:
         """Return the reason why a node can't work on its tasks, if there is one."""
-        return self._outages.get(node)
+        outage = self.history.outages.get(node)
+        if outage is None:
+            return None
+        is_paused = outage.kind == "process.pause"
+        return f"{node} is paused" if is_paused else f"Docker isn't running on {node}"
 
     def describe_missing_session(self, node: str) -> str | None:
         """Return a reason if a node's agent isn't connected to the dispatcher."""

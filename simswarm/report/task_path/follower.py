@@ -8,7 +8,6 @@ Invariants:
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -73,8 +72,6 @@ class TaskPaths:
         self._waiting: dict[str, TaskPath] = {}
         self._outdated: set[str] = set()
         """The tasks that had no node when their service's spec changed."""
-        self._containers: dict[str, dict[str, TaskPath]] = defaultdict(dict)
-        """The tasks with a running container, by node."""
         self._undo: list[_Undo] = []
         for record in records:
             self.on_record(record)
@@ -125,10 +122,6 @@ class TaskPaths:
             self._discard_changes_after(record)
         if kind == "allocator.addresses":
             self._addresses[record.get("task")] = record.get("addresses")
-        if kind == "process.crash" and record.get("containers") is None:
-            for path in self._containers.pop(record.node, {}).values():
-                text = f"the container is gone: {describe_crash(record)}"
-                path.steps.append(Step(record.t, "executor", "failed", record.node, text))
         if kind == "service.spec" and record.get("action") == "update":
             for path in list(self._waiting.values()):
                 if path.service == record.get("service") and not path.node:
@@ -288,22 +281,25 @@ class TaskPaths:
 
     def _on_container(self, path: TaskPath, record: TraceRecord) -> None:
         self._obstacles.pop(path.id, None)
+        container = self._context.history.containers.get(path.id)
         match record.get("action"):
             case "create":
                 _advance(path, record, "executor", "created the container")
             case "start":
-                self._containers[record.node][path.id] = path
                 _advance(path, record, "executor", "started the container")
                 if record.get("healthy") is False:
                     self._obstacles[path.id] = "executor", "the container isn't healthy yet"
-            # The end of a container that died with its node is already a step.
-            case "die" if path.id in self._containers[record.node]:
-                del self._containers[record.node][path.id]
+            # A live engine that has restarted may report the end of a container again.
+            case "die" if container is None or container.end != record.t:
+                pass
+            case "die" if container is not None and container.crash is not None:
+                text = f"the container is gone: {describe_crash(container.crash)}"
+                path.steps.append(Step(record.t, "executor", "failed", record.node, text))
+            case "die":
                 code = record.get("exit_code")
                 text = f"the container exited with code {code}"
                 _advance(path, record, "executor", text, has_failed=bool(code) and path.is_wanted)
             case "remove":
-                self._containers[record.node].pop(path.id, None)
                 _advance(path, record, "executor", "removed the container")
 
     def _update_progress(self, path: TaskPath, t: Instant) -> None:

@@ -14,7 +14,8 @@ from itertools import pairwise
 from statistics import mean
 from typing import Literal, NamedTuple, TypeAlias
 
-from simswarm.report.failure_causes import CauseDescriber
+from simswarm.report.failure_causes import describe_cause
+from simswarm.report.history import RunHistory
 from simswarm.report.outage_times import OutageDater
 from simswarm.report.viewer.tracks import Track, to_milliseconds
 from simswarm.scenario.inference import find_flow_targets, find_shortest_path, infer_applications
@@ -153,9 +154,10 @@ def _find_failing_edges(
             if until is not None:  # show even a single failure for at least 1 ms
                 track.append((max(until, track[0][0] + 1), None))
 
-    dater, causes = OutageDater(scenario), CauseDescriber()
+    dater, history = OutageDater(scenario), RunHistory()
     for record in records:
-        causes.on_record(record)
+        if record.kind.startswith("engine."):
+            history.on_record(record)
         if record.kind == "request.failed":
             sent = to_milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
             key = _get_flow_and_edge(record)
@@ -165,7 +167,7 @@ def _find_failing_edges(
         state, since = change.record, to_milliseconds(change.at)
         flow, caller, callee = _get_flow_and_edge(state)
         if state.get("state") == "failing":
-            cause = causes.describe(state) or state.get("message")
+            cause = describe_cause(state, history) or state.get("message")
             tracks.append([(since, FailingEdge(caller, callee, flow, cause))])
             broken[flow][caller, callee] = tracks[-1]
         else:

@@ -62,13 +62,10 @@ class FaultyLinks:
             for (effect, scope), others in affected.items()
         )
 
-    def list_active_faults(self) -> set[int]:
-        """Return the ids of the faults that still affect a link."""
-        return {
-            id
-            for id, fault in self._faults.items()
-            if any(others - {name} for name, others in fault.peers.items())
-        }
+    @property
+    def has_faults(self) -> bool:
+        """True if a partition or link fault may still affect a link."""
+        return any(fault.peers for fault in self._faults.values())
 
     def find_sides(self, nodes: Sequence[str]) -> dict[str, int]:
         """Return the side of the partition that each node is on, or {} if there is no partition.

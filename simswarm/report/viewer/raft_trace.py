@@ -10,7 +10,7 @@ from bisect import insort
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from simswarm.report.story import SENTENCES, describe_crash, truncate_to_one_line
+from simswarm.report.story import SENTENCES, truncate_to_one_line
 from simswarm.report.viewer.page import Page
 from simswarm.report.viewer.protocol import build_protocol_page
 from simswarm.report.viewer.recording import Recording
@@ -19,6 +19,7 @@ from simswarm.report.viewer.tracks import natural_sort_key
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace_schema import SCHEMA
 
 _INPUTS = {
     "TimerFired": "handles a timer",
@@ -26,6 +27,7 @@ _INPUTS = {
     "Deliver": "reads a message",
     "Call": "handles a client's request",
 }
+_FAULT_KINDS = frozenset(("node.left", *(kind.name for kind in SCHEMA["faults"])))
 _VOTES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply")
 """The vote message types. They are always shown, even if they change no state."""
 
@@ -123,16 +125,12 @@ def _group_by_step(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]
 def describe_fault(record: TraceRecord) -> str:
     """Describe a record of a fault or of a manager leaving Raft; return "" for other records."""
     match record.kind:
-        case "process.crash":
-            return describe_crash(record)
         case "node.manager" if record.get("action") == "stop":
             return f"{record.node} is no longer a manager"
         case "network.reset":
             return f"connections are reset: {' '.join(record.get('targets', ()))}"
-        case kind if kind.startswith(
-            ("process.", "network.", "switch.", "disk.", "clock.", "node.left")
-        ):
-            return SENTENCES[kind](record) if kind in SENTENCES else ""
+        case kind if kind in _FAULT_KINDS and kind in SENTENCES:
+            return SENTENCES[kind](record)
         case _:
             return ""
 

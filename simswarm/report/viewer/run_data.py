@@ -9,12 +9,11 @@ from dataclasses import replace
 from itertools import accumulate
 from typing import Any
 
-from simswarm.report.failure_causes import CONTAINER_KINDS
+from simswarm.report.history import FaultSpan
 from simswarm.report.outage_times import OUTAGE_KINDS
-from simswarm.report.story import Line, Story
+from simswarm.report.story import Line, Story, describe_fault_span
 from simswarm.report.task_path import TaskPaths
 from simswarm.report.viewer.calls import build_call_graph
-from simswarm.report.viewer.faults import FaultSpans
 from simswarm.report.viewer.path_data import pack_task_paths
 from simswarm.report.viewer.tracks import Status, Track, Tracks, natural_sort_key, to_milliseconds
 from simswarm.scenario.model import Scenario
@@ -34,7 +33,6 @@ class RunDataBuilder:
         """The number of records added so far, which is the position of the next one."""
         self._scenario = scenario
         self._tracks = Tracks()
-        self._faults = FaultSpans()
         self._paths = TaskPaths()
         self._story = Story(scenario)
         self._is_closed = False
@@ -46,10 +44,9 @@ class RunDataBuilder:
         for record in records:
             self.record_count += 1
             self._tracks.on_record(record)
-            self._faults.on_record(record)
             self._paths.on_record(record)
             self._story.on_record(record)
-            if record.kind in OUTAGE_KINDS or record.kind in CONTAINER_KINDS:
+            if record.kind in OUTAGE_KINDS or record.kind.startswith("engine."):
                 self._traffic_records.append(record)
 
     def close(self, lines: Iterable[Line] = ()) -> None:
@@ -93,12 +90,17 @@ class RunDataBuilder:
                 [to_milliseconds(line.t), line.text, line.alarm, line.without_outcome]
                 for line in _join_commands_with_errors(self.story)
             ],
-            "faults": list(self._faults.spans),
+            "faults": [_pack_fault(fault) for fault in tracks.history.faults],
             "running": _count_tasks(tracks, ("running",)),
             "believed": _count_tasks(tracks, ("running", "gone")),
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
             "calls": build_call_graph(scenario, self._traffic_records),
         }
+
+
+def _pack_fault(fault: FaultSpan) -> tuple[int, int | None, str]:
+    end = None if fault.end is None else to_milliseconds(fault.end)
+    return to_milliseconds(fault.start), end, describe_fault_span(fault)
 
 
 def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:

@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from simswarm.report.node_objects import NodeObjects
-from simswarm.report.story import describe_disk
+from simswarm.report.history import RunHistory
+from simswarm.report.story import describe_disk_problems
 from simswarm.report.viewer.links import FaultyLinks
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
@@ -115,22 +115,21 @@ class Tracks:
         self.tasks: dict[str, Track[TaskView]] = defaultdict(list)
         self.services: dict[str, Track[ServiceView]] = defaultdict(list)
         self.task_names: dict[str, TaskName] = {}
+        self.history = RunHistory()
         self._now = 0
         self._machines: dict[str, NodeView] = defaultdict(NodeView)
         self._committed: dict[tuple[str, str], list[TraceRecord]] = defaultdict(list)
         """The changes of each object, by its type and name."""
-        self._containers: dict[str, TraceRecord] = {}
-        """The start or last health check of each running container, by task."""
         self._awaited_volumes: dict[str, str] = {}
         self._links = FaultyLinks()
         self._data = NodeData()
-        self._node_objects = NodeObjects()
         for record in records:
             self.on_record(record)
 
     def on_record(self, record: TraceRecord) -> None:
         """Extend the histories with the next record of the trace."""
         self._now = max(self._now, to_milliseconds(record.t))
+        self.history.on_record(record)
         self._on_committed_change(record)
         self._on_task(record)
         self._on_machine_record(record)
@@ -138,7 +137,7 @@ class Tracks:
             self._update_node(node, data=data)
 
     def _on_committed_change(self, record: TraceRecord) -> None:
-        if self._node_objects.on_record(record):
+        if self.history.is_about_old_node(record):
             return  # A machine is shown with its current node object.
         match record.kind:
             case "task.state" | "task.message" | "task.removed":
@@ -167,17 +166,13 @@ class Tracks:
 
     def _on_task(self, record: TraceRecord) -> None:
         task = record.get("task", None)
-        match record.kind, record.get("action", None):
-            case "engine.container", "start":
-                self._containers[task] = record
-            case "engine.container", "die" | "remove":
-                self._containers.pop(task, None)
-            case "engine.health", _ if task in self._containers:
-                self._containers[task] = record
-            case "task.awaits", _:
-                self._awaited_volumes[task] = record.get("volumes")
-            case _:
-                return
+        if record.kind == "task.awaits":
+            self._awaited_volumes[task] = record.get("volumes")
+        elif (
+            record.kind not in ("engine.container", "engine.health")
+            or task not in self.history.containers
+        ):
+            return
         self._record_task_name(record)
         self._update_task(task)
 
@@ -186,7 +181,7 @@ class Tracks:
         match record.kind:
             case "process.boot" | "process.restart":
                 self._update_node(node, outage="", remark="")
-                if record.kind == "process.boot" and self._links.list_active_faults():
+                if record.kind == "process.boot" and self._links.has_faults:
                     self._update_links()
             case "process.power":
                 self._update_node(node, outage="booting" if record.get("on") else "no power")
@@ -195,28 +190,28 @@ class Tracks:
             case "process.resume":
                 self._update_node(node, outage="")
             case "process.crash":
-                self._on_crash(record)
+                self._update_node(
+                    node, outage=_describe_outage(record), remark=record.get("reason") or ""
+                )
             case "patch.step" if record.get("step") == "off":
                 self._update_node(node, outage="no power", remark="is being patched")
             case "raft.role":
-                self._update_node(node, role=record.get("role"), term=record.get("term"), remark="")
+                self._update_node(node, term=record.get("term"), remark="")
             case "node.manager" if record.get("action") == "stop":
-                self._update_node(node, role="")
+                self._update_node(node)
             case "node.left":
-                self._update_node(node, role="", remark="has left the swarm")
+                self._update_node(node, remark="has left the swarm")
             case "node.locked":
                 self._update_node(node, remark="needs the unlock key")
             case "node.failed":
-                self._update_node(node, role="", remark="can't start: damaged disk")
+                self._update_node(node, remark="can't start: damaged disk")
             case "node.certificate":
                 self._update_node(node, remark=f"certificate {record.get('action')}")
             case "agent.session" if record.get("to") == "open":
                 self._update_node(node, remark="")
             case "disk.fault":
-                description = describe_disk(record)
-                self._update_node(
-                    node, disk="" if description == "is healthy" else f"disk {description}"
-                )
+                problems = describe_disk_problems(record)
+                self._update_node(node, disk=f"disk {problems}" if problems else "")
             case "memory.usage":
                 used, total, growth = map(record.get, ("used", "total", "growth"))
                 since = record.t // MILLISECOND if growth else 0
@@ -230,18 +225,6 @@ class Tracks:
         for name in self.nodes:
             links, cuts = self._links.describe(name), self._links.count_cuts(name)
             self._update_node(name, links=links, side=sides.get(name, 0), cuts=cuts)
-
-    def _on_crash(self, record: TraceRecord) -> None:
-        outages = {"unsynced": "no power", "disk": "no power, disk lost"}
-        outage = outages.get(record.get("lose"), "Docker is down")
-        if record.get("containers") is not None:
-            outage = "dockerd is killed"
-        else:
-            for task, container in list(self._containers.items()):
-                if container.node == record.node:
-                    del self._containers[task]
-                    self._update_task(task)
-        self._update_node(record.node, outage=outage, role="", remark=record.get("reason") or "")
 
     def _record_task_name(self, record: TraceRecord) -> None:
         name = TaskName(record.get("service"), record.get("slot"), record.get("image", ""))
@@ -261,7 +244,9 @@ class Tracks:
         return "" if change is None else change.get("to") or ""
 
     def _update_node(self, name: str, **changes: Any) -> None:
+        role = self.history.current_roles.get(name)
         self._machines[name] = self._machines[name]._replace(
+            role="" if role is None else role.role,
             status=self._get_committed_value("node.state", name),
             availability=self._get_committed_value("node.availability", name),
             kind=self._get_committed_value("node.role", name),
@@ -284,7 +269,10 @@ class Tracks:
         self._append_if_changed(self.tasks[task], self._build_task_view(task))
 
     def _build_task_view(self, task: str) -> TaskView | None:
-        belief, container = self._find_last_change("task.state", task), self._containers.get(task)
+        belief, container = (
+            self._find_last_change("task.state", task),
+            self.history.running.get(task),
+        )
         if belief is None:
             if container is None:
                 return None
@@ -294,7 +282,7 @@ class Tracks:
         if container is not None:
             if not is_wanted:
                 return TaskView("stopping", container.node, detail)
-            if container.get("healthy") is False:
+            if not container.is_healthy:
                 status: Status = "stopping" if state == "running" else "starting"
                 return TaskView(status, container.node, f"{detail}, not healthy")
             return TaskView("running", container.node, detail)
@@ -316,3 +304,10 @@ class Tracks:
             track.pop()
         if state != (track[-1][1] if track else None):
             track.append((self._now, state))
+
+
+def _describe_outage(crash: TraceRecord) -> str:
+    if crash.get("containers") is not None:
+        return "dockerd is killed"
+    outages = {"unsynced": "no power", "disk": "no power, disk lost"}
+    return outages.get(crash.get("lose"), "Docker is down")

@@ -8,7 +8,6 @@ Runs are executed in `runner/runner.py`. The contents of the result are built in
 
 from __future__ import annotations
 
-import json
 import shlex
 import sys
 import warnings
@@ -101,7 +100,7 @@ class Trace(tuple[TraceRecord, ...]):
             raise InvalidSpec(
                 f"unknown plot '{kind}'; available plots: {', '.join(PLOTS)}, topology"
             )
-        return PLOTS[kind]([json.loads(record.line()) for record in self], end)
+        return PLOTS[kind](self, end)
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -5,7 +5,7 @@ The state is built only from trace records (`engine.container`, `process.*`, `se
 in `committed.py`.
 
 Invariants:
-    I1. A container counts from its `start` to its `die`, or to the crash of its node.
+    I1. A container counts from its `start` to its `die`.
     I2. A node holds a secret from its delivery until its removal or the node's crash, because
         agents and containers keep secrets in memory.
     I3. A container with a health check counts as healthy only after the check first succeeds.
@@ -426,11 +426,8 @@ class GroundTruth:
         self.stopping.pop(record.node, None)
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])
-        if record.get("containers") is not None:
-            return  # only dockerd died: later records report what happens to its containers
-        self._forget_secrets(record.node)
-        for key in [key for key in self.containers if key[0] == record.node]:
-            self._adjust_healthy_container_count(self.containers.pop(key), -1)
+        if record.get("containers") is None:  # Surviving containers keep their secrets.
+            self._forget_secrets(record.node)
 
     def _add_secret_holder(self, record: TraceRecord) -> None:
         """Record that a secret or config was delivered to a node."""

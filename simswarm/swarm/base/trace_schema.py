@@ -34,10 +34,11 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
     "committed": (
         Kind(
             "task.state",
-            "task service slot assigned image from to desired message error exit_code index",
+            "task service slot assigned image from to desired message error exit_code iteration "
+            "index",
             "a task is created (`from` is null), or its state or its desired state changes (`from`"
             " = `to` when only the latter does). `slot` is null for tasks of global services, "
-            "`assigned` is a node or null",
+            "`assigned` is a node or null; `iteration` is the run of a job, or null",
         ),
         Kind(
             "allocator.addresses",
@@ -56,26 +57,27 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "node.state",
-            "subject from to message index",
+            "subject from to message id index",
             "a node is created (`from` is null) or its status changes: unknown, down, ready, "
-            "disconnected",
+            "disconnected. `id` tells apart the node objects of a machine that has joined again",
         ),
         Kind(
             "node.availability",
-            "subject from to message index",
+            "subject from to message id index",
             "a node is created or its availability changes: active, pause, drain",
         ),
         Kind(
             "node.role",
-            "subject from to message index",
+            "subject from to message id index",
             "a node is created or its role changes: worker, manager",
         ),
-        Kind("node.removed", "subject index", "a node object is deleted"),
+        Kind("node.removed", "subject id index", "a node object is deleted"),
         Kind(
             "service.spec",
-            "service action mode replicas image index",
+            "service action mode replicas image iteration index",
             "a service is created, updated (any part of its spec) or removed: `action` is create, "
-            "update or remove; `replicas` is null for global services",
+            "update or remove, or rerun if an update runs a job again without changing its spec; "
+            "`replicas` is null for global services; `iteration` numbers the runs of a job",
         ),
         Kind(
             "service.update",
@@ -285,7 +287,8 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "create, start, die, stop, kill, remove; `exit_code` with die; `healthy` with start: "
             "null without a health check, false until its first success; `listening` with start: "
             "false; `digest` with start, only if the image name has no digest and the tag no "
-            "longer refers to its original image",
+            "longer refers to its original image. A container that a crash kills dies with code "
+            "255, right after `process.crash`",
         ),
         Kind(
             "memory.usage",
@@ -319,6 +322,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
     ),
     "faults": (
+        Kind(
+            "fault.begin",
+            "id cause",
+            "a fault begins. The latest record of this node whose kind is `cause` describes it",
+        ),
+        Kind("fault.end", "id", "the fault with this `id` no longer has any effect"),
         Kind(
             "network.partition",
             "targets groups fault only",
@@ -395,6 +404,11 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "clock.fault",
             "targets skew drift jump",
             "a node's clocks are changed; `drift` in parts per billion",
+        ),
+        Kind(
+            "registry.fault",
+            "down undone",
+            "the registry is `down` or not from now on; `undone` is true if an outage has expired",
         ),
     ),
     "messages": (
@@ -495,7 +509,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
     "traffic": (
         Kind(
             "traffic.state",
-            "flow service state message cause caller callee failed duration age",
+            "flow service state message cause caller callee callee_down failed duration age",
             "an outage of a flow begins or reaches another pair of `caller` and `callee` "
             "(`failing`, with the error as `message`), or no request has failed for 5 s (`ok`, "
             "with the number of failures and their span in seconds). `age`: the seconds since the "
@@ -516,13 +530,13 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "request.failed",
             "request flow service via name balancer address target age error cause caller callee "
-            "duration attempts",
+            "callee_down duration attempts",
             "a request that entered at this node has failed, `duration` seconds after it was sent;"
             " `request` is its number. The route of its last attempt: the DNS `name`, the key of "
             "the load `balancer`, the task's `address` and its node, and the `age` of a "
             "persistent connection in seconds. "
             "The failure began between the services `caller` (null: the "
-            "client) and `callee`",
+            "client) and `callee`; `callee_down` is true if no task of `callee` could get requests",
         ),
         Kind(
             "request.served",
@@ -533,10 +547,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "request.call",
             "request depth caller callee name balancer address target age error answerer cause "
-            "sent duration",
+            "sent duration culprit",
             "only while `explain` repeats a run: an attempt of the explained request (`depth` 0), "
             "or a call that it caused. `answerer` is the task that responded; `sent` and "
-            "`duration` are in seconds",
+            "`duration` are in seconds. `culprit` is set if the `cause` is that this node "
+            "(`entry_down`) or the `target` (`target_down`) has no power, or that the task's "
+            "container has `ended` or is still `starting`",
         ),
         Kind(
             "application.needs",

@@ -94,6 +94,7 @@ class TraceObserver:
             ("desired", STATE_NAMES[task.desired_state]),
             *texts,
             ("exit_code", None if status.container is None else status.container.exit_code),
+            ("iteration", task.job_iteration),
             ("index", index),
         )
 
@@ -124,7 +125,7 @@ class TraceObserver:
 
     def _on_node(self, node: Node, change: Change, index: int) -> None:
         if isinstance(change, Deleted):
-            self._out.observe("node.removed", subject=node.name, index=index)
+            self._out.observe("node.removed", subject=node.name, id=node.id, index=index)
             return
         old = _get_previous_object(change, node)
         for kind, read in _NODE_RECORDS.items():
@@ -134,7 +135,7 @@ class TraceObserver:
                     "to": read(node).name.lower(),
                     "message": node.status.message if kind == "node.state" else "",
                 }
-                self._out.observe(kind, subject=node.name, **changed, index=index)
+                self._out.observe(kind, subject=node.name, **changed, id=node.id, index=index)
 
     def _on_service(self, service: Service, change: Change, index: int) -> None:
         old = _get_previous_object(change, service)
@@ -143,6 +144,8 @@ class TraceObserver:
             return
         if old is None or old.spec != service.spec:
             self._record_spec(service, "create" if old is None else "update", index)
+        elif _get_iteration(old) != _get_iteration(service):
+            self._record_spec(service, "rerun", index)
         old_status = None if old is None else old.update_status
         old_state = None if old_status is None else old_status.state
         status = service.update_status
@@ -166,6 +169,7 @@ class TraceObserver:
             mode=format_mode(mode),
             replicas=get_desired_task_count(mode),
             image=service.spec.task.container.image,
+            iteration=_get_iteration(service),
             index=index,
         )
 
@@ -174,6 +178,10 @@ class TraceObserver:
             return None
         node = self._store.get(Node, node_id)
         return self._removed.get(node_id, node_id) if node is None else node.name
+
+
+def _get_iteration(service: Service) -> int | None:
+    return None if service.job is None else service.job.iteration
 
 
 def _get_previous_object(change: Change, item: T) -> T | None:

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
+from itertools import combinations, product
+from typing import Generic, NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
@@ -22,6 +23,7 @@ from simswarm.swarm.node.contacts import with_managers
 from simswarm.worlds.sim.calls import Calls, Machine, OnReply
 from simswarm.worlds.sim.digest import Checkpoint, Digest
 from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.faults import (
     LINK_KINDS,
@@ -38,12 +40,20 @@ from simswarm.worlds.sim.recorder import Recorder
 AnyMachine = TypeVar("AnyMachine", bound=Machine)
 
 
+class _NetworkFault(NamedTuple):
+    kind: str
+    """The kind of the record that describes the fault."""
+    sides: Sequence[Sequence[str]]
+    """The groups of nodes or switches between which the fault was injected."""
+
+
 @dataclass(eq=False, repr=False)
 class BaseWorld(Generic[AnyMachine]):
     """A set of nodes, with methods to control them, call them and inject network faults."""
 
     env: SimEnvironment
     _recorder: Recorder
+    _fault_log: FaultLog
     _faults: NetworkFaults
     _calls: Calls
     _digest: Digest
@@ -53,6 +63,8 @@ class BaseWorld(Generic[AnyMachine]):
     None if the world has no real machines.
     """
     _islands: tuple[str, ...] = field(default=(), init=False)
+    _network_faults: dict[FaultID, _NetworkFault] = field(default_factory=dict, init=False)
+    """The network faults that still affect a link."""
 
     @property
     def now(self) -> Instant:
@@ -105,6 +117,17 @@ class BaseWorld(Generic[AnyMachine]):
 
     def _fault(self, name: str, kind: str, **fields: Field) -> None:
         self.observe(name, kind, targets=(name,), **fields)
+
+    def _set_fault(self, name: str, kind: str, *, is_active: bool, **settings: Field) -> None:
+        """Record a node's new settings, which replace its previous ones of the same kind.
+
+        `is_active` is False if the settings are those of a healthy node.
+        """
+        self._fault(name, kind, **settings)
+        if is_active:
+            self._fault_log.begin(name, kind, settings=tuple(settings.items()))
+        else:
+            self._fault_log.end(name, kind)
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
@@ -170,7 +193,7 @@ class BaseWorld(Generic[AnyMachine]):
         host = self.host(name)
         if not host.up or host.paused:
             return False
-        self._fault(name, "process.pause")
+        self._set_fault(name, "process.pause", is_active=True)
         host.pause()
         return True
 
@@ -180,6 +203,7 @@ class BaseWorld(Generic[AnyMachine]):
         if not host.paused:
             return False
         self._fault(name, "process.resume")
+        self._fault_log.end(name, "process.pause")
         host.resume()
         return True
 
@@ -222,6 +246,10 @@ class BaseWorld(Generic[AnyMachine]):
         if is_on == (switch in self.switched_off):
             self._faults.set_power(switch, is_on=is_on)
             self.observe("", "switch.restart" if is_on else "switch.crash", targets=(switch,))
+            if is_on:
+                self._fault_log.end("", "switch.crash", subject=switch)
+            else:
+                self._fault_log.begin("", "switch.crash", subject=switch)
 
     def observe_routes(self) -> None:
         """Add a trace record if the topology has split into different disconnected node groups."""
@@ -248,6 +276,7 @@ class BaseWorld(Generic[AnyMachine]):
         group_labels = tuple(",".join(group) for group in groups)
         fields: dict[str, Field] = {"targets": names, "groups": group_labels, "fault": fault}
         self.observe("", "network.partition", **fields, **_build_link_kind_fields(only))
+        self._begin_network_fault(fault, _NetworkFault("network.partition", groups))
         return fault
 
     def set_link(
@@ -287,7 +316,27 @@ class BaseWorld(Generic[AnyMachine]):
             **_build_optional_fault_fields(link),
             **_build_link_kind_fields(only),
         )
+        self._begin_network_fault(fault, _NetworkFault("network.link", (from_, to)))
         return fault
+
+    def _begin_network_fault(self, id: FaultID, fault: _NetworkFault) -> None:
+        if self._affects_any_link(id, fault):
+            self._network_faults[id] = fault
+            self._fault_log.begin("", fault.kind, subject=id)
+
+    def _record_heal(self, **fields: Field) -> None:
+        """Record a heal, and the end of each network fault that no longer affects any link."""
+        self.observe("", "network.heal", **fields)
+        for id, fault in list(self._network_faults.items()):
+            if not self._affects_any_link(id, fault):
+                del self._network_faults[id]
+                self._fault_log.end("", fault.kind, subject=id)
+
+    def _affects_any_link(self, id: FaultID, fault: _NetworkFault) -> bool:
+        links = (ends for sides in combinations(fault.sides, 2) for ends in product(*sides))
+        return any(
+            first != second and self.is_fault_active(id, (first, second)) for first, second in links
+        )
 
     def is_fault_active(self, fault: FaultID, names: Sequence[str]) -> bool:
         """Return True if a network fault isn't fully healed among these nodes or switches."""
@@ -297,25 +346,25 @@ class BaseWorld(Generic[AnyMachine]):
         """Heal one network fault, or all if `fault` is None. Return False if it isn't active."""
         if fault is None:
             self._faults.heal_all()
-            self.observe("", "network.heal", targets=tuple(self.hosts), fault=None)
+            self._record_heal(targets=tuple(self.hosts), fault=None)
             return True
         ended = self._faults.heal(fault)
         if ended:
-            self.observe("", "network.heal", targets=(), fault=fault)
+            self._record_heal(targets=(), fault=fault)
         return ended
 
     def heal_nodes(self, names: Sequence[str]) -> None:
         """Heal all network faults on the links to and from these nodes."""
         targets = self._flatten_and_validate_names(names)
         self._faults.heal_nodes(names)
-        self.observe("", "network.heal", targets=targets, fault=None)
+        self._record_heal(targets=targets, fault=None)
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
         """Heal all network faults between nodes of different groups."""
         targets = self._flatten_and_validate_names(*groups)
         self._faults.heal_groups(groups)
         group_labels = tuple(",".join(group) for group in groups)
-        self.observe("", "network.heal", targets=targets, fault=None, groups=group_labels)
+        self._record_heal(targets=targets, fault=None, groups=group_labels)
 
     @property
     def has_network_faults(self) -> bool:

@@ -63,6 +63,7 @@ from simswarm.swarm.raftmember.consensus import Consensus
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest, StepRecord
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
+from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.clock import Clock, ClockModel
 from simswarm.worlds.sim.machine.disk import Disk, Lose
@@ -135,6 +136,7 @@ class WorldServices:
         self.network: Network
         self.digest: Digest
         self.recorder: Recorder
+        self.fault_log: FaultLog
         self.calls: Calls
         self.https_servers: HTTPSServers
 
@@ -507,8 +509,7 @@ class Host:
             raise AssertionError(f"{self.name} can't decode a frame from {sender}: {reason}")
 
     def _trace_and_crash_node(self, lose: Lose, reason: str) -> None:
-        fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", reason))
-        self._shared.recorder.record(self.name, "process.crash", fields)
+        self._shared.fault_log.record_crash(self.name, lose, reason)
         self.crash(lose, silent=lose != "nothing")
 
     def _send(self, send: Send) -> None:

@@ -13,7 +13,8 @@ Kernel time begins at 0, when every clock shows 2026-01-01T00:00:00Z.
 Invariants:
     I1. A run depends only on the seed and on the calls made here with their times. Running in
         smaller slices, observers and the trace level change nothing.
-    I2. Every fault is recorded when it is injected, with the nodes that it affects.
+    I2. Every fault is recorded when it is injected, with the nodes that it affects, and when it
+        ends (`fault_log.py`).
 
 Scenario events are scheduled in `runner/timeline.py`; `runner/bootstrap.py` sets up the swarm.
 """
@@ -21,6 +22,7 @@ Scenario events are scheduled in `runner/timeline.py`; `runner/bootstrap.py` set
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from simswarm.swarm.base.effects import Field, Shutdown
@@ -39,6 +41,7 @@ from simswarm.worlds.sim.digest import Digest, StepRecord
 from simswarm.worlds.sim.distributions import MILLION, Distribution, format_distribution, sampler
 from simswarm.worlds.sim.driver import Boot, Host, Observer, WorldServices
 from simswarm.worlds.sim.external_cas import SimulatedCAs
+from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.log_tap import LogTap
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH, ClockModel
@@ -56,6 +59,16 @@ from simswarm.worlds.sim.network.raft_transport import RaftTransport
 from simswarm.worlds.sim.network.tap import MessageTap
 from simswarm.worlds.sim.object_pool import ObjectPool
 from simswarm.worlds.sim.recorder import Level, Recorder
+
+
+@dataclass(slots=True)
+class _Timing:
+    """A machine's configured speed, and the errors that faults have added to its clocks."""
+
+    service_time: Duration
+    drift: int
+    clock_offset: Duration = 0
+    has_other_drift: bool = False
 
 
 class World(BaseWorld[Host]):
@@ -103,6 +116,8 @@ class World(BaseWorld[Host]):
         self._new_program: Callable[[str, Container], Program] | None = None
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
+        shared.fault_log = FaultLog(shared.recorder.record)
+        self._timings: dict[str, _Timing] = {}
         shared.calls = calls = Calls(env, decode_response)
         self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
         """External certificate authorities."""
@@ -112,7 +127,9 @@ class World(BaseWorld[Host]):
         if level == "full":
             self.message_tap = shared.network.tap = MessageTap(shared.recorder)
             shared.observers.append(LogTap(shared.recorder))
-        super().__init__(env, shared.recorder, shared.network.faults, calls, shared.digest)
+        super().__init__(
+            env, shared.recorder, shared.fault_log, shared.network.faults, calls, shared.digest
+        )
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
@@ -166,7 +183,9 @@ class World(BaseWorld[Host]):
             raise InvalidSpec(
                 f"in a simulation, the address of {name} must be its name, got '{config.address}'"
             )
-        host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
+        clock = clock or ClockModel()
+        host = Host(self._shared, config, self.profile, clock, zone)
+        self._timings[name] = _Timing(service_time, clock.drift)
         host.service_time = service_time
         if self._runs_swarm:
             host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
@@ -188,6 +207,7 @@ class World(BaseWorld[Host]):
             return False
         kind = "process.restart" if host.boot_number else "process.boot"
         self._fault(name, kind, boot=host.boot_number + 1)
+        self._fault_log.end(name, "process.crash")
         host.boot()
         return True
 
@@ -215,8 +235,7 @@ class World(BaseWorld[Host]):
             return False
         if silent is None:
             silent = lose != "nothing"
-        extra_fields = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason="", **extra_fields)
+        self._fault_log.record_crash(name, lose, containers=containers)
         host.crash(lose, silent=silent, fate=containers)
         return True
 
@@ -261,19 +280,29 @@ class World(BaseWorld[Host]):
     def set_service_time(self, name: str, service_time: Duration) -> None:
         """Set the simulated processing time that a node needs for each input."""
         self.host(name).service_time = service_time
-        self.observe(name, "process.slow", targets=(name,), service_time=service_time)
+        is_slow = service_time > self._timings[name].service_time
+        self._set_fault(name, "process.slow", is_active=is_slow, service_time=service_time)
 
     def set_timer_lateness(self, name: str, lateness: Distribution | None) -> None:
         """Delay a node's timers by random durations. Pass None to remove the delay."""
         self.host(name).delay_timers(lateness)
         description = "" if lateness is None else format_distribution(lateness)
-        self.observe(name, "process.late", targets=(name,), lateness=description)
+        self._set_fault(name, "process.late", is_active=lateness is not None, lateness=description)
 
     # ── containers and plugins ───────────────────────────────────────────────────────────────
 
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour from now on."""
         self._shared.images.set(name, behaviour)
+
+    def set_registry(self, *, is_down: bool, undone: bool = False) -> None:
+        """Make the registry unreachable or reachable. `undone` marks the expiry of an outage."""
+        self.registry.is_down = is_down
+        self.observe("", "registry.fault", down=is_down, undone=undone)
+        if is_down:
+            self._fault_log.begin("", "registry.fault")
+        else:
+            self._fault_log.end("", "registry.fault")
 
     def use_programs(self, new_program: Callable[[str, Container], Program]) -> None:
         """Set the factory that creates the simulated application for each starting container."""
@@ -295,7 +324,7 @@ class World(BaseWorld[Host]):
 
     def set_other_memory_usage(self, name: str, size: int) -> None:
         """Set the number of bytes that processes outside containers use on a machine."""
-        self._fault(name, "memory.fault", used=size)
+        self._set_fault(name, "memory.fault", is_active=size > 0, used=size)
         self.host(name).engine.memory.set_other_usage(size)
 
     def set_bound_ports(self, name: str, bound: frozenset[str]) -> None:
@@ -363,7 +392,7 @@ class World(BaseWorld[Host]):
             value = getattr(fault, field)
             if value != getattr(NO_FAULT, field) and field != "uses_preallocation":
                 fields[field] = format_distribution(value) if field == "slower" else value
-        self._fault(name, "disk.fault", **fields)
+        self._set_fault(name, "disk.fault", is_active=any(fields.values()), **fields)
 
     def damage_disk(self, name: str, share: int, folders: Sequence[str]) -> list[str]:
         """Corrupt a random fraction of a node's durable records, at least one, by flipping bits.
@@ -375,6 +404,7 @@ class World(BaseWorld[Host]):
         corrupted = self.host(name).disk.damage(share, folders)
         if corrupted:
             self._fault(name, "disk.fault", corrupt="; ".join(corrupted))
+            self._fault_log.record_instant(name, "disk.fault")
         return corrupted
 
     def inject_clock_fault(
@@ -385,8 +415,14 @@ class World(BaseWorld[Host]):
         `skew` and `jump` set the wall clock forward (back, if negative). `drift` changes the rate
         of the monotonic clock, in parts per billion (0: correct).
         """
-        host = self.host(name)
+        host, timing = self.host(name), self._timings[name]
         host.clock.jump(skew + jump, self.env.now)
+        timing.clock_offset += skew + jump
         if drift is not None:
             host.set_drift(drift)
+            timing.has_other_drift = drift != timing.drift
         self._fault(name, "clock.fault", skew=skew, drift=drift, jump=jump)
+        if timing.clock_offset or timing.has_other_drift:
+            self._fault_log.begin(name, "clock.fault")
+        else:
+            self._fault_log.end(name, "clock.fault")

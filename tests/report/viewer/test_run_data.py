@@ -7,9 +7,7 @@ import json
 import simswarm
 from simswarm.report.story import Story
 from simswarm.report.viewer import RunDataBuilder, build_host_page
-from simswarm.report.viewer.faults import FaultSpans
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
 
 
 def advance(builder, run, seconds):
@@ -37,39 +35,6 @@ def test_a_line_that_waits_for_a_quiet_period_appears_without_a_further_record()
     run = simswarm.run('simswarm: 1\nuntil: 9s\nstack: {services: {web: {image: "web:1"}}}')
     story = advance(RunDataBuilder(run.scenario), run, 9)["story"]
     assert [text for _, text, *_ in story] == [line.text for line in Story().tell(run.records)]
-
-
-def spans(*records):
-    faults = FaultSpans()
-    for seconds, (node, kind, fields) in enumerate(records):
-        faults.on_record(create_trace_record(seconds * SECOND, node, kind, tuple(fields.items())))
-    return faults.spans
-
-
-def test_a_crash_ends_a_pause_and_lasts_until_the_restart():
-    assert spans(
-        ("m1", "process.pause", {}),
-        ("m1", "process.crash", {"lose": "unsynced"}),
-        ("m2", "process.pause", {}),
-        ("m1", "process.restart", {}),
-    ) == [(0, 1000, "m1 freezes"), (1000, 3000, "m1 loses power"), (2000, None, "m2 freezes")]
-
-
-def test_a_partition_lasts_until_its_last_link_is_healed():
-    assert spans(
-        ("", "network.partition", {"groups": ("a,b", "c"), "fault": 1}),
-        ("", "network.heal", {"targets": ("a",), "fault": None}),
-        ("", "network.heal", {"targets": ("b",), "fault": None}),
-    ) == [(0, 2000, "the network splits: a b | c")]
-
-
-def test_a_disk_fault_lasts_until_the_disk_is_healthy_and_a_clock_jump_is_instantaneous():
-    found = spans(
-        ("m1", "disk.fault", {"full": True}),
-        ("m1", "clock.fault", {"jump": SECOND}),
-        ("m1", "disk.fault", {"full": False}),
-    )
-    assert [(span.start, span.end) for span in found] == [(0, 2000), (1000, 1000)]
 
 
 def test_a_host_page_may_connect_only_to_its_origin_and_cannot_be_framed():

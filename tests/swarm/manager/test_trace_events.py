@@ -76,12 +76,12 @@ def test_a_new_task_has_no_previous_state():
         {
             "task": "task-1", "service": "web", "slot": 3, "assigned": None, "image": "nginx:1",
             "from": None, "to": "new", "desired": "running", "message": "created", "error": "",
-            "exit_code": None, "index": 1,
+            "exit_code": None, "iteration": None, "index": 1,
         },
     )  # fmt: skip
     assert list(record[1]) == [
         "task", "service", "slot", "assigned", "image", "from", "to", "desired", "message",
-        "error", "exit_code", "index",
+        "error", "exit_code", "iteration", "index",
     ]  # fmt: skip
 
 
@@ -152,7 +152,7 @@ def test_a_new_node_and_its_changes():
     manager = replace(drained, role=NodeRole.MANAGER)
     assert [(k, f["to"]) for k, f in watched.apply(manager)] == [("node.role", "manager")]
     assert watched.apply(Remove("Node", "node-1")) == [
-        ("node.removed", {"subject": "w1", "index": 6})
+        ("node.removed", {"subject": "w1", "id": "node-1", "index": 6})
     ]
 
 
@@ -162,7 +162,7 @@ def test_a_service_from_creation_to_removal():
     assert kind == "service.spec"
     assert fields == {
         "service": "web", "action": "create", "mode": "replicated", "replicas": 2,
-        "image": "nginx:1", "index": 1,
+        "image": "nginx:1", "iteration": None, "index": 1,
     }  # fmt: skip
     scaled = replace(WEB, spec=replace(WEB.spec, mode=Replicated(8)))
     assert [(k, f["action"], f["replicas"]) for k, f in watched.apply(scaled)] == [

@@ -155,7 +155,7 @@ def test_lateness_ends():
 def test_a_disk_fault_is_recorded_with_its_settings():
     world = gossiping()
     world.set_disk_fault("m1", DiskFault(slower=Uniform(MILLISECOND, SECOND)))
-    record = world.trace[-1]
+    record = world.trace[-2]  # `fault.begin` follows.
     fields = dict(record.fields)
     assert fields == {
         "targets": ("m1",),

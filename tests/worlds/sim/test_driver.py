@@ -202,7 +202,7 @@ def test_a_paused_node_gets_its_inputs_in_order_when_it_resumes():
     given = world.hosts["b"].node.given
     assert [type(item) for _, item in given] == [Deliver, TimerFired]
     assert [now.mono for now, _ in given] == [2 * SECOND, 2 * SECOND]
-    assert kinds(world)[-2:] == ["process.pause", "process.resume"]
+    assert kinds(world)[-4:] == ["process.pause", "fault.begin", "process.resume", "fault.end"]
 
 
 def test_a_timer_that_was_set_again_while_its_firing_waited_is_not_delivered_twice():
@@ -286,8 +286,8 @@ def test_halt_ends_the_node_like_a_kill_and_skips_later_effects():
     b = world.hosts["b"].node
     assert b.words() == ["before"]
     assert b.inputs(PeerLost) == [PeerLost("a", Channel.CONTROL)]
-    assert world.trace[-1].kind == "process.crash"
-    assert world.trace[-1].get("reason") == "going on would be wrong"
+    assert kinds(world)[-2:] == ["process.crash", "fault.begin"]
+    assert world.trace[-2].get("reason") == "going on would be wrong"
 
 
 def test_the_outcome_of_a_command_that_was_cancelled_while_the_node_was_paused_is_not_delivered():

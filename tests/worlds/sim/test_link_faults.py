@@ -294,10 +294,10 @@ def test_there_may_be_no_connection_to_reset():
 def test_a_world_records_rare_link_faults_and_resets():
     world = gossiping()
     world.set_link("m1", ["m2"], LinkFault(burst=3, loss=1000, drop=("Heartbeat",)))
-    assert world.trace[-1].get("burst") == 3
-    assert world.trace[-1].get("drop") == ("Heartbeat",)
+    assert world.trace[-2].get("burst") == 3
+    assert world.trace[-2].get("drop") == ("Heartbeat",)
     world.set_link("m1", ["m2"], LinkFault(loss=1000))
-    assert world.trace[-1].get("burst") is None
+    assert world.trace[-2].get("burst") is None
     world.run(5 * SECOND)
     count = world.reset_connections("m1", "m2")
     assert count >= 1

@@ -5,8 +5,6 @@ The times of SYNs are those of Linux 7.3 between two network namespaces, with a 
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 import simswarm
@@ -119,7 +117,7 @@ until: 53s
 def has_all_names_back(seed):
     """True if w2 has had each name at some time in the 2.5 s after the heal."""
     records = simswarm.run(CUT_OFF, seed=seed).records
-    tasks = TaskListings([json.loads(record.line()) for record in records]).tasks.values()
+    tasks = TaskListings(records).tasks.values()
     names = [task.listed["w2"] for task in tasks if task.node != "w2"]
     assert len(names) == 5
     return all(name.covers(50) or any(50 <= t <= 52.5 for t in name.starts) for name in names)

@@ -217,7 +217,9 @@ def test_running_to_the_past_or_the_present_does_nothing():
 
 
 def last(world):
-    record = world.trace[-1]
+    record = next(
+        record for record in reversed(world.trace) if not record.kind.startswith("fault.")
+    )
     return record.kind, record.node, dict(record.fields)
 
 

@@ -94,7 +94,7 @@ class SimulatedClient:
 
     def _report_outcome(self, on_outcome: Callable[[Outcome], None], outcome: Outcome) -> None:
         # The calls are left out, because a traced request keeps more of them.
-        self.servers.world.add_step(outcome.entry, outcome._replace(calls=()))
+        self.servers.world.add_step(outcome.entry, outcome.build_step(with_calls=False))
         on_outcome(outcome)
 
     def _choose_live_node(self, request: Request) -> str:

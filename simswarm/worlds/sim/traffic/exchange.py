@@ -38,6 +38,7 @@ from simswarm.worlds.sim.traffic.requests import (
     TIMED_OUT,
     UNKNOWN_HOST,
     BrokenConnection,
+    Culprit,
     Outcome,
     Route,
 )
@@ -80,9 +81,9 @@ Script: TypeAlias = Generator[Duration | None, None, None]
 class RequestFailed(Exception):
     """Raised to abort an exchange with an error and its cause."""
 
-    def __init__(self, error: str, cause: str = "") -> None:
+    def __init__(self, error: str, cause: str = "", culprit: Culprit | None = None) -> None:
         super().__init__(error, cause)
-        self.error, self.cause = error, cause
+        self.error, self.cause, self.culprit = error, cause, culprit
 
 
 class Responder(Protocol):
@@ -280,6 +281,7 @@ class Exchange:
         self._has_unsent_request = False
         """True from the handshake of a new connection until the request gets through."""
         self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
+        self._culprit: Culprit | None = None
 
     def start(self) -> None:
         """Send the request."""
@@ -306,7 +308,7 @@ class Exchange:
         """
         if cause != self._cause:
             self._cause, self._stuck_since = cause, self._env.now
-        self._was_callee_down = False
+        self._was_callee_down, self._culprit = False, None
 
     def on_server_ended(self) -> None:
         """Handle the exit of the container that has accepted the request."""
@@ -337,6 +339,7 @@ class Exchange:
             sent=self._sent,
             stuck_since=self._stuck_since,
             calls=tuple(calls if spec.context.is_traced else calls[-1:]),
+            culprit=self._culprit if error else None,
         )
 
     # ── running the script ───────────────────────────────────────────────────────────────────
@@ -350,7 +353,7 @@ class Exchange:
             self._stop_request_coroutine()
             self._report_outcome("")
         except RequestFailed as failure:
-            self._record_failure_cause(failure.cause)
+            self._record_failure_cause(failure.cause, failure.culprit)
             self._stop_request_coroutine()
             self._report_outcome(failure.error)
         else:
@@ -388,8 +391,9 @@ class Exchange:
             self.spec.context.reached.add(outcome.callee)
             self._on_outcome(outcome)
 
-    def _record_failure_cause(self, cause: str) -> None:
+    def _record_failure_cause(self, cause: str, culprit: Culprit | None = None) -> None:
         self.set_wait_cause(cause)
+        self._culprit = culprit
         self._was_callee_down = bool(cause) and self._servers.is_down(
             self._callee_service(), self._route
         )
@@ -527,7 +531,7 @@ class Exchange:
             if self._is_packet_delivered("" if node else self._explain_missing_node()):
                 return
             yield ARP_INTERVAL
-        raise RequestFailed(NO_ROUTE, self._cause)
+        raise RequestFailed(NO_ROUTE, self._cause, self._culprit)
 
     def _explain_missing_node(self) -> str:
         spec, to = self.spec, self.spec.to
@@ -555,7 +559,7 @@ class Exchange:
         is_entry_up = not find_entry_failure_cause(self._world.hosts[self.spec.node])
         if is_entry_up and is_backend_removed(path.tables, path.route):
             self._drop_connection("the load balancer has removed the task")
-            raise RequestFailed(RESET, self._cause)
+            raise RequestFailed(RESET, self._cause, self._culprit)
 
     def _send_response(self, connection: Connection, size: int) -> Script:
         if self.is_reported:
@@ -587,7 +591,7 @@ class Exchange:
         assert connection is not None, "only an accepted request can be reset"
         node, cause = self._route.node, f"{connection.server.task} ended with the request open"
         if not self._world.hosts[node].port.powered:
-            self._record_failure_cause(f"{node} is down")
+            self._record_failure_cause(f"{node} is down", "target_down")
             if self._has_unsent_request:
                 for timeout in generate_data_timeouts(connection.round_trip):
                     yield timeout
@@ -608,7 +612,7 @@ class Exchange:
     def _is_packet_delivered(self, obstacle: str) -> bool:
         """Return True if a packet gets through; otherwise record `obstacle` as the cause."""
         if obstacle:
-            self._record_failure_cause(obstacle)
+            self._record_failure_cause(obstacle, self._find_node_without_power())
         elif not self._cause or self._connection is not None:
             self.set_wait_cause("the network is too slow")
         return not obstacle
@@ -616,6 +620,13 @@ class Exchange:
     @property
     def _pool_key(self) -> tuple[str, str]:
         return self.spec.to.name, self.spec.node
+
+    def _find_node_without_power(self) -> Culprit | None:
+        """Return the end of the route that is off, which takes precedence over other obstacles."""
+        hosts, target = self._world.hosts, self._route.node
+        if target and not hosts[target].port.powered:
+            return "target_down"
+        return None if hosts[self.spec.node].port.powered else "entry_down"
 
     def _drop_connection(self, cause: str) -> None:
         if self.spec.pool is not None and self._connection is not None:

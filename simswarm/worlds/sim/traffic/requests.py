@@ -8,6 +8,8 @@ from typing import Literal, NamedTuple, Protocol, TypeAlias
 from simswarm.swarm.base.time import Duration, Instant
 
 Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
+Culprit: TypeAlias = Literal["entry_down", "target_down", "ended", "starting"]
+"""The causes of a failure whose beginning the trace can date: a node or the task's container."""
 BY_PORT: tuple[Via, ...] = ("ingress", "host")
 """The `Via` values that use a published port; they are named after the publish modes."""
 RESPONSE_SIZE = 4096
@@ -97,6 +99,13 @@ class Outcome(NamedTuple):
     """The time at which `cause` first occurred. Like `sent`, in kernel time; 0 in live runs."""
     calls: tuple[Outcome, ...] = ()
     """The task's downstream calls: all if the request is traced, otherwise only the last."""
+    culprit: Culprit | None = None
+    """The kind of `cause`, if the state of a node or of the task's container is the cause."""
+
+    def build_step(self, *, with_calls: bool) -> tuple[object, ...]:
+        """Return the values for the execution digest. `culprit` only repeats `cause`."""
+        calls = [call.build_step(with_calls=True) for call in self.calls] if with_calls else []
+        return (*self[:-2], calls)
 
     @property
     def root_cause_outcome(self) -> Outcome:

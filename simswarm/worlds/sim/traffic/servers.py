@@ -154,13 +154,11 @@ class Servers:
         elif found := self._by_address.get((route.node, route.network, route.address)):
             server = found
         else:
-            raise RequestFailed(REFUSED, f"the task at {route.address} has ended")
+            raise RequestFailed(REFUSED, f"the task at {route.address} has ended", "ended")
         if not self._is_intended_server(server, to, path):
             raise RequestFailed(REFUSED, f"{route.address} belongs to {server.task} now")
         if not server.container.listening:
-            raise RequestFailed(
-                REFUSED, f"{server.task} {_explain_not_listening(server.container)}"
-            )
+            raise _refuse_without_listener(server)
         if closed := self._find_closed_port(server, to, request.port):
             own = ", ".join(map(str, server.container.forecast.ports))
             raise RequestFailed(REFUSED, f"{server.task} listens on port {own}, not on {closed}")
@@ -226,12 +224,16 @@ class Servers:
         return self.directory.mtu(network)
 
 
-def _explain_not_listening(container: Container) -> str:
+def _refuse_without_listener(server: Server) -> RequestFailed:
+    """Return the failure of a connection to a container that isn't listening."""
+    container = server.container
     if container.behaviour.listen is None:
-        return "never listens"
+        return RequestFailed(REFUSED, f"{server.task} never listens")
     if not container.forecast.is_server:
-        return "runs no server"
-    return "doesn't listen yet" if container.sigterm_at is None else "is stopping"
+        return RequestFailed(REFUSED, f"{server.task} runs no server")
+    if container.sigterm_at is None:
+        return RequestFailed(REFUSED, f"{server.task} doesn't listen yet", "starting")
+    return RequestFailed(REFUSED, f"{server.task} is stopping")
 
 
 @dataclass(slots=True, eq=False)
@@ -377,7 +379,7 @@ class Server:
             return
 
         def on_outcome(outcome: Outcome) -> None:
-            self._servers.world.add_step(self.node, outcome)
+            self._servers.world.add_step(self.node, outcome.build_step(with_calls=True))
             if not self.container.running:
                 return
             if outcome.error:
