@@ -49,3 +49,9 @@ def pytest_collection_finish() -> None:
 def swarm_mutants():
     """Register the planted bugs of the control plane and of gossip in this process."""
     importlib.import_module("tests.hunt.swarm_mutants")
+
+
+@pytest.fixture
+def raft_mutants():
+    """Register the planted Raft bugs that aren't installed with simswarm in this process."""
+    importlib.import_module("tests.hunt.raft_mutants")

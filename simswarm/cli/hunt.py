@@ -345,17 +345,11 @@ def _list_mutants() -> None:
 
     mutants = MUTANTS.values()
     if state.format != "text":
-        print_json(
-            [
-                {"id": mutant.id, "mutation": mutant.mutation, "equivalent": mutant.equivalent}
-                for mutant in mutants
-            ]
-        )
+        print_json([{"id": mutant.id, "mutation": mutant.mutation} for mutant in mutants])
         return
     width = max(len(mutant.id) for mutant in mutants)
     for mutant in mutants:
-        note = "  (equivalent)" if mutant.equivalent else ""
-        print_text(f"{mutant.id:<{width}}  {mutant.mutation}{note}")
+        print_text(f"{mutant.id:<{width}}  {mutant.mutation}")
 
 
 # ── searching ────────────────────────────────────────────────────────────────────────────────

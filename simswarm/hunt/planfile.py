@@ -39,6 +39,7 @@ from pydantic import ValidationError, create_model
 from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Path
 from simswarm.hunt.mutants import MUTANTS
+from simswarm.hunt.mutants.patch import ALL
 from simswarm.hunt.planevents import (
     ENDING_ACTIONS,
     Timeline,
@@ -256,7 +257,7 @@ class _FindingReader:
         self._check_managers_only()
         settings = dict(self._hunt)
         violated, mutant = (self._pop_string(settings, name) for name in ("violated", "mutant"))
-        if mutant and mutant.upper() not in MUTANTS:
+        if mutant and mutant.upper() not in ALL:
             hint = did_you_mean(mutant.upper(), MUTANTS) or "simswarm hunt --mutant list"
             self._report_error(
                 "E104", f"there is no planted bug '{mutant}'", (HUNT, "mutant"), hint
@@ -295,7 +296,7 @@ class _FindingReader:
         if scenario.x_mutant is not None:
             message, hint = (
                 "a hunt doesn't support x-mutant; set x-hunt.mutant",
-                "x-hunt: {mutant: R07}",
+                "x-hunt: {mutant: R02}",
             )
             self._report_error("E110", message, ("x-mutant",), hint, key=True)
         if cluster.workers:

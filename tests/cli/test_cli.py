@@ -680,6 +680,7 @@ def test_empty_columns_of_a_sweep_have_their_types_in_parquet(cli, here):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("raft_mutants")
 def test_a_planted_bug_that_aborts_the_run_is_a_failure_and_no_bug_report(cli, here):
     (here / "planted.yaml").write_text(
         "simswarm: 1\n"

@@ -53,7 +53,7 @@ def run_seeds(search: Search, count: int) -> None:
 
 
 def test_a_planted_bug_is_found_saved_and_replayed(capsys, tmp_path):
-    code, said = answer(capsys, "--mutant", "r07", "-j", "1", "--out", str(tmp_path))
+    code, said = answer(capsys, "--mutant", "e05", "-j", "1", "--out", str(tmp_path))
     assert code == 1
     assert said["verdict"] == "violated"
     assert said["faults_left"] <= said["faults_drawn"]
@@ -99,7 +99,7 @@ def test_a_hunts_file_is_checked_with_its_own_rules(capsys, file, tmp_path):
 
 
 def test_a_hunts_bundle_replays_and_is_compared(capsys, file):
-    assert run(["run", file, "--set", "x-hunt.mutant=R07", "--seed", "3", "-q"]) == 1
+    assert run(["run", file, "--set", "x-hunt.mutant=D03", "--seed", "3", "-q"]) == 1
     capsys.readouterr()
     assert run(["replay", "last"]) == 1
     assert run(["replay", "last", "--verify"]) == 0
@@ -267,7 +267,7 @@ def test_all_mutants_are_listed(capsys):
     "words",
     [
         ["x.yaml"],
-        ["leader-crash", "--mutant", "R07"],
+        ["leader-crash", "--mutant", "E05"],
         ["leader-crash", "--between", "2m..20s"],
         ["leader-crash", "--profile", "gentle"],
         ["--between", "20s..2m"],
@@ -297,8 +297,8 @@ def test_only_bugs_of_consensus_can_be_planted(file, capsys):
 def test_a_misspelt_value_gets_the_nearest_match_as_a_hint(capsys):
     assert run(["hunt", "--profile", "swrm"]) == 2
     assert "did you mean 'swarm'" in capsys.readouterr().err
-    assert run(["hunt", "--mutant", "R077"]) == 2
-    assert "did you mean 'R07'" in capsys.readouterr().err
+    assert run(["hunt", "--mutant", "E057"]) == 2
+    assert "did you mean 'E05'" in capsys.readouterr().err
 
 
 def test_help_names_every_profile(capsys):

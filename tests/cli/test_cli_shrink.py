@@ -87,7 +87,7 @@ def test_a_run_that_passed_has_nothing_to_shrink(capsys):
 
 
 def test_a_hunts_bundle_is_shrunk_too(capsys, folder):
-    target = ManagersTarget("swarm", "R07")
+    target = ManagersTarget("swarm", "E05")
     found = target.reproduce_failure(probe(target).seed)
     (folder / "found.yaml").write_text(found.text)
     assert run(["run", "found.yaml", "-q"]) == 1

@@ -8,6 +8,8 @@ from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.plan import BadDisk, CrashOnEvent, Plan
 from simswarm.hunt.raft.run import PASSED, play
 
+pytestmark = pytest.mark.usefixtures("raft_mutants")
+
 PLAIN = {"clients": 2, "think": 20, "fault_phase": 700, "keys": 1, "network": "slow"}
 """Its disks are slow: where a member is killed, writes are under way."""
 WITH_SNAPSHOTS = PLAIN | {"snapshot_every": 5, "snapshot_keep": 1, "segment_bytes": 200}

@@ -11,6 +11,8 @@ from simswarm.swarm.raft import RequestVote
 from simswarm.swarm.raft.messages import LeaderHeartbeat
 from simswarm.swarm.wire import codec
 
+pytestmark = pytest.mark.usefixtures("raft_mutants")
+
 DISTURBED = Plan(faults=(Campaign(1, "m1"), Campaign(700, "m2")))
 """A member starts an election although there is a leader."""
 RIVALS = (Campaign(1, "m1"), Campaign(1, "m2"))

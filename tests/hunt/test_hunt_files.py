@@ -219,7 +219,7 @@ WRONG = [
     ("x-hunt: {violated: [1]}", 3, 20, "expected a string"),
     ("x-hunt:", 3, 1, "x-hunt: {}"),
     ("x-hunt: [clients]", 3, 9, "expected a mapping"),
-    ("x-mutant: R07", 3, 1, "x-hunt: {mutant"),
+    ("x-mutant: D03", 3, 1, "x-hunt: {mutant"),
     ("until: 0s", 3, 1, "'until'"),
     ("x-hunt: {faults: []}", 3, 10, "'faults'"),
 ]
@@ -266,7 +266,7 @@ def test_settings_change_a_file():
 
 
 def test_runs_have_the_shape_of_all_results_and_bundles_replay(tmp_path):
-    text = f"{HEAD}name: r07\nx-hunt: {{mutant: R07, violated: something else}}\n"
+    text = f"{HEAD}name: d03\nx-hunt: {{mutant: D03, violated: something else}}\n"
     run = simswarm.run(text, seed=3)
     assert run.verdict == "fail"
     result = run.result

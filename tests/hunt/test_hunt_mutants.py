@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from simswarm.hunt.mutants import MUTANTS, mutant, planted
+from simswarm.hunt.mutants import mutant, planted
 from simswarm.hunt.planfile import read, write
 from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import Plan
@@ -17,10 +17,11 @@ from simswarm.hunt.target import ManagersTarget
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft.raft import Raft
+from tests.hunt.raft_mutants import RAFT_MUTANTS
 
 QUICK = ("D03", "E04", "E24", "L10", "R07", "R17", "R18")
 """Found within about a hundred hunts."""
-SLOW = [id for id, found in MUTANTS.items() if not found.equivalent and id not in QUICK]
+SLOW = [id for id, found in RAFT_MUTANTS.items() if not found.equivalent and id not in QUICK]
 
 
 def found_within(id: str, seeds: int):
@@ -32,7 +33,7 @@ def found_within(id: str, seeds: int):
 def test_a_planted_bug_is_found_by_the_invariant_it_breaks(id):
     failure = found_within(id, 400)
     assert failure is not None
-    assert failure[1] in MUTANTS[id].caught_by
+    assert failure[1] in RAFT_MUTANTS[id].caught_by
 
 
 @pytest.mark.soak
@@ -51,14 +52,14 @@ def test_a_planted_bug_is_removed_afterwards():
 
 
 def test_every_mutant_can_be_planted_and_removed():
-    for id in MUTANTS:
+    for id in RAFT_MUTANTS:
         with planted(id):
             pass
     assert play(Plan()).verdict == PASSED
 
 
 def test_an_unknown_mutant_is_refused_with_the_list_of_known_ones():
-    with pytest.raises(Unsupported, match="E04"):
+    with pytest.raises(Unsupported, match="E05"):
         mutant("X99")
 
 

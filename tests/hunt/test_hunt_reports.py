@@ -8,6 +8,8 @@ from simswarm.hunt import planfile
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.swarm.failures import summarize_run
 
+pytestmark = pytest.mark.usefixtures("raft_mutants")
+
 STALE_READ = """
 simswarm: 1
 seed: 1009961184

@@ -22,7 +22,7 @@ from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.values import replace
 from tools.benchmarks.detection import probe
 
-BUG = ManagersTarget("swarm", "R07")
+BUG = ManagersTarget("swarm", "E05")
 
 
 def searched(search: Search) -> Search:
@@ -86,7 +86,7 @@ def test_other_hunts_have_other_journals(tmp_path):
     for other in (
         Search(ManagersTarget("no-faults"), 1, 11, folder=tmp_path),
         Search(ManagersTarget("disk"), 1, 10, folder=tmp_path),
-        Search(ManagersTarget("no-faults", "R07"), 1, 10, folder=tmp_path),
+        Search(ManagersTarget("no-faults", "E05"), 1, 10, folder=tmp_path),
     ):
         assert other.totals.runs == 0
 
@@ -280,11 +280,11 @@ def test_a_finding_is_saved_as_a_file_that_reproduces_it():
         assert (run.digest, run.outcome.invariant) == (caught.digest, caught.invariant)
     assert read(texts[-1]).plan == read(small.text).plan
     assert len(small.faults) <= small.original_count == len(found.faults)
-    with planted("R07"):
+    with planted("E05"):
         assert play(read(small.text).plan).digest == small.digest
 
 
-REPLAYED = ("R07", "D03", "E04", "R02")
+REPLAYED = ("E05", "D03", "E23", "R02")
 
 
 @pytest.mark.soak

@@ -3,7 +3,6 @@
 import pytest
 
 import simswarm
-from simswarm.swarm.base.errors import Unsupported
 
 LOST_WRITE = """
 simswarm: 1
@@ -28,9 +27,3 @@ def test_the_managers_view_decides_nothing_once_their_committed_logs_differ():
     results = simswarm.run(LOST_WRITE).expectations
     assert [result.verdict for result in results] == ["pass", "undecided", "undecided", "pass"]
     assert "disagree on the committed log" in results[1].message
-
-
-@pytest.mark.parametrize("bug", ["L10", "l11", "D11"])
-def test_a_bug_that_cannot_affect_a_full_swarm_is_refused(bug):
-    with pytest.raises(Unsupported, match="a full swarm never executes"):
-        simswarm.run(LOST_WRITE, set={"x-mutant": bug})

@@ -25,6 +25,7 @@ until: 5s
     assert [result.verdict for result in run.expectations] == verdicts
 
 
+@pytest.mark.usefixtures("raft_mutants")
 def test_managers_that_boot_without_their_state_leave_the_log_unchecked():
     run = simswarm.run("""\
 simswarm: 1

@@ -104,6 +104,7 @@ def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
     assert len(events(text)) <= 2
 
 
+@pytest.mark.usefixtures("raft_mutants")
 def test_a_violation_is_reported_before_the_lack_of_convergence_that_it_causes():
     with planted("E22"):
         machine = Small()

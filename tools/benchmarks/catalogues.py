@@ -4,8 +4,8 @@
 
 To add a catalogue, add an entry to `CATALOGUES`; searches, journal and pages need no change.
 
-The bugs are defined in `simswarm/hunt/mutants/` and `tests/hunt/swarm_mutants/`. The searches are
-implemented in `detection.py`.
+The bugs are defined in `tests/hunt/raft_mutants/` and `tests/hunt/swarm_mutants/`. The searches
+are implemented in `detection.py`.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from simswarm.hunt.mutants import MUTANTS, Mutant
+from simswarm.hunt.mutants import Mutant
 from simswarm.hunt.raft.draw import PROFILES
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
 from simswarm.hunt.target import ManagersTarget, Target
+from tests.hunt.raft_mutants import RAFT_MUTANTS
 from tests.hunt.swarm_mutants import SWARM_MUTANTS
 from tools.fuzz.states import ALL_STATES
 from tools.fuzz.target import build_target
@@ -24,6 +25,29 @@ from tools.fuzz.target import build_target
 PARTS = ("main", "uniform", "client")
 """Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of
 client responses only."""
+LIVENESS = (
+    "a leader is elected",
+    "progress",
+    "members catch up",
+    "a stable leader",
+    "joint configurations end",
+    "leadership transfers end",
+    "learners are promoted",
+    "no follower is stuck",
+    "few probes per term",
+    "every read is answered",
+    "no endless loop",
+    "members follow the leader they hear",
+    "live leaders keep their followers",
+    "election timeouts start elections",
+    "pre-votes are answered",
+)
+"""The names of the liveness invariants; all other invariants are safety properties."""
+
+
+def is_safety(mutant: Mutant) -> bool:
+    """Return True if a bug violates a safety property, and False if it violates liveness."""
+    return mutant.caught_by[0] not in LIVENESS
 
 
 @dataclass(frozen=True)
@@ -51,7 +75,7 @@ class Catalogue:
 
 CONSENSUS = Catalogue(
     "consensus",
-    MUTANTS,
+    RAFT_MUTANTS,
     {
         "main": lambda bug: ManagersTarget("swarm", bug),
         "uniform": lambda bug: ManagersTarget("uniform", bug),

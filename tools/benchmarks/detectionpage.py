@@ -14,7 +14,7 @@ from pathlib import Path
 
 from simswarm.hunt.mutants import Mutant
 from simswarm.report.sample import ecdf
-from tools.benchmarks.catalogues import Catalogue
+from tools.benchmarks.catalogues import Catalogue, is_safety
 from tools.benchmarks.controlpage import Control
 from tools.benchmarks.journal import Journal, Searched
 from tools.benchmarks.machine import describe
@@ -109,7 +109,7 @@ def _safety(rows: Sequence[Row]) -> list[Row]:
     """Return the safety bugs, both permanent and intermittent; the published target applies to
     them.
     """
-    return [row for row in rows if row.counts and row.mutant.is_safety and not row.mutant.is_rare]
+    return [row for row in rows if row.counts and is_safety(row.mutant) and not row.mutant.is_rare]
 
 
 def _pooled(rows: Sequence[Row], part: str) -> list[Search]:
@@ -338,7 +338,7 @@ def _cells(row: Row, part: str) -> dict[str, object]:
     cells: dict[str, object] = {
         "id": mutant.id,
         "catalogue": row.catalogue,
-        "kind": "safety" if mutant.is_safety else "liveness",
+        "kind": "safety" if is_safety(mutant) else "liveness",
         "rare": mutant.is_rare,
         "part": part,
         "searches": len(searches),

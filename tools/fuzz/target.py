@@ -16,7 +16,7 @@ from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
-from tests.hunt import swarm_mutants  # noqa: F401 - workers must know these planted bugs too
+from tests.hunt import raft_mutants, swarm_mutants  # noqa: F401 - workers must know these bugs
 from tests.oracles.checks import OUTCOME
 from tests.oracles.runner import CheckedRunner
 from tools.fuzz.moments import draw_targeted_faults

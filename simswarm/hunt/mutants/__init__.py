@@ -1,9 +1,7 @@
 """Planted Raft bugs (mutants) for mutation testing: each one breaks a single protocol rule.
 
-Reading order: `patch` (how a bug is planted), then the groups: `elections`, `replication`, `disks`,
-`snapshots`, `membership`, `reads`. Ids are those of the catalogue of published consensus bugs;
-rules without a public report have our own numbers. Planted bugs of the control plane and of gossip
-are in `tests/hunt/swarm_mutants/`.
+`patch` shows how a bug is planted, and `examples` defines the bugs. The project's own tests have
+many more, in `tests/hunt/raft_mutants/` and `tests/hunt/swarm_mutants/`.
 
     from simswarm.hunt.mutants import planted
     with planted("R06"):
@@ -15,14 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
-    disks,
-    elections,
-    membership,
-    reads,
-    replication,
-    snapshots,
-)
+from simswarm.hunt.mutants import examples  # noqa: F401 - it fills the table
 from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
 from simswarm.swarm.base.errors import Unsupported
 

@@ -132,39 +132,9 @@ class Mutant(Value, frozen=True):
     """The URL of a public report of such a bug; empty if none is known."""
 
     @property
-    def is_safety(self) -> bool:
-        """True if the bug violates a safety property, False if it violates liveness."""
-        return self.caught_by[0] not in LIVENESS
-
-    @property
-    def is_managers_only(self) -> bool:
-        """True if the bug is in code that only managers-only hunts execute."""
-        return self.changes.startswith(("hunt.raft.", "swarm.raft.sessions."))
-
-    @property
     def is_rare(self) -> bool:
         """True if the bug affects only about one call in a hundred."""
         return self.id.endswith(RARE)
-
-
-LIVENESS = (
-    "a leader is elected",
-    "progress",
-    "members catch up",
-    "a stable leader",
-    "joint configurations end",
-    "leadership transfers end",
-    "learners are promoted",
-    "no follower is stuck",
-    "few probes per term",
-    "every read is answered",
-    "no endless loop",
-    "members follow the leader they hear",
-    "live leaders keep their followers",
-    "election timeouts start elections",
-    "pre-votes are answered",
-)
-"""The names of the liveness invariants; all other invariants are safety properties."""
 
 
 ALL: dict[str, Mutant] = {}
@@ -221,18 +191,6 @@ def bug(
         return buggy
 
     return decorator
-
-
-def set_attributes_after_call(**values: Any) -> Callable[..., Any]:
-    """Return a replacement that calls the original, then sets `values` on its first argument."""
-
-    def buggy(original: Any, instance: Any, *args: Any, **kwargs: Any) -> Any:
-        output = original(instance, *args, **kwargs)
-        for name, value in values.items():
-            setattr(instance, name, value)
-        return output
-
-    return buggy
 
 
 def _replace_function(

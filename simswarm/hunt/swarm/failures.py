@@ -133,7 +133,7 @@ def run_scenario(
 
     Raises:
         ScenarioError: the scenario can't be run.
-        Unsupported: its `x-mutant` is unknown, or can't affect a full swarm.
+        Unsupported: its `x-mutant` is unknown.
     """
     with plant_scenario_bug(scenario):
         try:

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.hunt.mutants import MUTANTS, planted
+from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.run import play
+from tests.hunt.raft_mutants import RAFT_MUTANTS
 
 SEEDS = {
     "D01": 7,  # durability
@@ -31,7 +32,7 @@ def test_a_hunt_finds_the_bug_and_nothing_else(id, seed):
     with planted(id):
         found = play(plan)
     assert found.violated
-    assert found.invariant in MUTANTS[id].caught_by
+    assert found.invariant in RAFT_MUTANTS[id].caught_by
     assert not play(plan).violated
 
 

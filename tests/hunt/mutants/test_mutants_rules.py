@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.hunt.mutants import MUTANTS, planted
+from simswarm.hunt.mutants import planted
 from simswarm.hunt.mutants.patch import RARE
 from tests.hunt.mutants import (  # noqa: F401 - they fill the table
     rules_of_clients,
@@ -14,8 +14,9 @@ from tests.hunt.mutants import (  # noqa: F401 - they fill the table
     rules_of_logs,
 )
 from tests.hunt.mutants.rules import RULES, is_broken_by
+from tests.hunt.raft_mutants import RAFT_MUTANTS
 
-ALWAYS_WRONG = [id for id in MUTANTS if not id.endswith(RARE)]
+ALWAYS_WRONG = [id for id in RAFT_MUTANTS if not id.endswith(RARE)]
 
 
 @pytest.mark.parametrize("id", ALWAYS_WRONG)

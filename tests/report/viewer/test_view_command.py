@@ -90,7 +90,7 @@ def test_a_bundle_without_messages_is_run_again_if_that_gives_the_same_run(capsy
 
 
 def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
-    assert run(["hunt", "--mutant", "r07", "-j", "1", "--out", ".", "--format", "json"]) == 1
+    assert run(["hunt", "--mutant", "e05", "-j", "1", "--out", ".", "--format", "json"]) == 1
     found = json.loads(capsys.readouterr().out)
     text, data = view(found["file"])
     assert found["invariant"] in text

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, set_attributes_after_call
+from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.hunt.raft.kv_state_machine import Done, KVStateMachine, frame_to_entry_data
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.register_commands import decode_command
@@ -22,6 +22,7 @@ from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raft.ready import NO_LEASE, PendingRead, ReadState
 from simswarm.swarm.raft.sessions import SessionSnapshot, SessionTable
+from tests.hunt.raft_mutants.helpers import set_attributes_after_call
 
 CLIENT_VISIBLE = (
     "reads see acknowledged writes",

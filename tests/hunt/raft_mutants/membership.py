@@ -12,7 +12,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.hunt.mutants.patch import bug, set_attributes_after_call
+from simswarm.hunt.mutants.examples import SPLIT_BRAIN
+from simswarm.hunt.mutants.patch import bug
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft import Entry, EntryKind, Role, quorum, reconfigure
@@ -22,18 +23,8 @@ from simswarm.swarm.raft.messages import Membership, RaftMessage, RequestVote
 from simswarm.swarm.raft.progress import Progress
 from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raft.raft import Raft
+from tests.hunt.raft_mutants.helpers import set_attributes_after_call
 
-SPLIT_BRAIN = (
-    "quorums overlap",
-    "members agree on the configuration",
-    "one membership change at a time",
-    "elected by a majority",
-    "election safety",
-    "committed entries are durable",
-    "leader completeness",
-    "state machine safety",
-    "no conflict with committed entries",
-)
 STALLED = (
     "joint configurations end",
     "progress",
@@ -76,22 +67,6 @@ def _change_membership_before_first_commit(original: Any, raft: Raft, change: Co
             else _find_validation_error(raft, change)
         )
     return str(original(raft, change))
-
-
-@bug(
-    "M02",
-    "a change may be proposed while another is under way",
-    caught_by=SPLIT_BRAIN,
-    changes="swarm.raft.reconfigure.get_refusal_reason",
-    rule="THESIS 4.1: one change at a time",
-    report="https://github.com/etcd-io/raft/blob/main/raft.go",
-)
-def _allow_overlapping_changes(original: Any, raft: Raft, change: ConfChange) -> str:
-    pending, raft.pending_change = raft.pending_change, 0
-    try:
-        return str(original(raft, change))
-    finally:
-        raft.pending_change = pending
 
 
 bug(

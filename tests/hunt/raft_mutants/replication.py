@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from simswarm.hunt.mutants.examples import WRONG_COMMITS, WRONG_LOGS
 from simswarm.hunt.mutants.patch import bug
-from simswarm.swarm.base.values import replace
-from simswarm.swarm.raft import Role, leader, quorum
+from simswarm.swarm.raft import Role, leader
 from simswarm.swarm.raft.log import Log
 from simswarm.swarm.raft.messages import (
     AppendEntries,
@@ -143,26 +143,6 @@ def _send_heartbeat_without_commit_index(_: Any, raft: Raft) -> None:
         raft.send(LeaderHeartbeat(raft.term, raft.id, peer, 0))
 
 
-WRONG_LOGS = (
-    "log matching",
-    "leader completeness",
-    "state machine safety",
-    "committed entries are durable",
-    "durable index is correct",
-    "durable before acknowledged",
-    "no conflict with committed entries",
-    "entries come from leaders",
-    "only elected leaders are followed",
-    "follower progress is correct",
-)
-WRONG_COMMITS = (
-    "committed entries are durable",
-    "commits need a current-term entry",
-    "state machine safety",
-    "leader completeness",
-)
-
-
 @bug(
     "R01",
     "a stale append truncates the follower's log",
@@ -176,20 +156,6 @@ def _truncate_log_on_stale_append(original: Any, log: Log, entries: Sequence[Ent
     if entries and log.committed < entries[0].index <= log.last_index:
         log._truncate(entries[0].index)
     original(log, entries)
-
-
-@bug(
-    "R02",
-    "the previous entry is not compared",
-    caught_by=WRONG_LOGS,
-    changes="swarm.raft.follower.on_append",
-    rule="PAPER fig. 2, AppendEntries 2",
-)
-def _skip_previous_entry_check(original: Any, raft: Raft, message: AppendEntries) -> None:
-    term = raft.log.term_at(message.previous_index)
-    if term is not None:
-        message = replace(message, previous_term=term)
-    original(raft, message)
 
 
 @bug(
@@ -226,25 +192,6 @@ def _commit_up_to_own_last_index(original: Any, raft: Raft, message: AppendEntri
 )
 def _acknowledge_own_last_index(_: Any, raft: Raft, source: int, index: int) -> None:
     raft.send_durable(AppendEntriesReply(raft.term, raft.id, source, raft.log.last_index))
-
-
-@bug(
-    "R06",
-    "entries of earlier terms are committed by counting",
-    caught_by=WRONG_COMMITS,
-    changes="swarm.raft.leader.maybe_commit",
-    rule="PAPER 5.4.2, fig. 8",
-    report="https://github.com/etcd-io/raft/blob/main/log.go",
-    rare=True,
-)
-def _commit_entries_of_earlier_terms(_: Any, raft: Raft) -> None:
-    index = quorum.committed_index([progress.match for progress in raft.voting])
-    if raft.outgoing_voting:
-        index = min(
-            index, quorum.committed_index([progress.match for progress in raft.outgoing_voting])
-        )
-    if raft.log.commit_to(index):
-        raft.append_due = True
 
 
 @bug(
@@ -285,21 +232,6 @@ def _send_heartbeat_with_uncapped_commit_index(_: Any, raft: Raft) -> None:
 )
 def _keep_conflicting_entry(original: Any, log: Log, entries: Sequence[Entry]) -> None:
     original(log, [entry for entry in entries if entry.index > log.last_index])
-
-
-@bug(
-    "R20",
-    "a single acknowledgement commits an entry",
-    caught_by=WRONG_COMMITS,
-    changes="swarm.raft.leader.maybe_commit",
-    rule="PAPER 5.3: a majority",
-    rare=True,
-)
-def _commit_on_first_acknowledgement(_: Any, raft: Raft) -> None:
-    index = max(progress.match for progress in raft.progress.values())
-    if index > raft.log.committed and raft.log.term_at(index) == raft.term:
-        raft.log.commit_to(index)
-        raft.append_due = True
 
 
 @bug(

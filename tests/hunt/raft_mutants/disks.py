@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from simswarm.hunt.mutants.examples import PREMATURE_DURABILITY, UNCHECKED
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.hunt.raft.nemesis import Nemesis
 from simswarm.hunt.raft.plan import raft_id
@@ -21,8 +22,6 @@ from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.records import HEADER, RecoveredRecords, recover
 from simswarm.swarm.raft import Entry, HardState, Role, leader
 from simswarm.swarm.raft.log import Log
-from simswarm.swarm.raft.messages import AppendEntriesReply
-from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raftmember.consensus import Consensus
 from simswarm.swarm.raftmember.wal import WriteAheadLog
@@ -30,41 +29,7 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.disk import Disk
 from simswarm.worlds.sim.machine.files import File
 
-PREMATURE_DURABILITY = (
-    "durable index is correct",
-    "durable before acknowledged",
-    "committed entries are durable",
-    "one vote per term",
-)
-UNCHECKED = {"swarm.raft.raft.Raft.check_invariants": lambda *_: None}
-"""Disables Raft's internal assertions, so that the hunt's own checks must detect the bug."""
 WRONG_STATES = ("applied entries match the log", "linearizable", "state machine safety")
-
-
-@bug(
-    "D01",
-    "a leader counts its own entry before it is durable",
-    caught_by=PREMATURE_DURABILITY,
-    changes="swarm.raft.leader.append",
-    also={**UNCHECKED, "swarm.raft.leader.on_persisted": lambda _, raft: leader.maybe_commit(raft)},
-    rule="THESIS 10.2.1: a leader counts its own entry once it is durable",
-    report="https://github.com/etcd-io/etcd/issues/14370",
-)
-def _count_own_entry_before_durable(original: Any, raft: Raft, *args: Any) -> int:
-    index: int = original(raft, *args)
-    raft.progress[raft.id].match = index
-    return index
-
-
-bug(
-    "D03",
-    "messages are sent before the disk write completes",
-    caught_by=PREMATURE_DURABILITY,
-    changes="swarm.raft.raft.Raft.send_durable",
-    rule="PAPER fig. 2: persistent before responding",
-    report="https://github.com/etcd-io/raft/blob/main/doc.go",
-    rare=True,
-)(lambda _, raft, message: raft.send(message))
 
 
 @bug(
@@ -123,16 +88,6 @@ bug(
     rule="PAPER fig. 2: the log is on stable storage",
     report="https://github.com/cowsql/raft/pull/101",
 )(lambda original, member, error: member.raw.raft.role is Role.LEADER or original(member, error))
-
-
-bug(
-    "D14",
-    "an acknowledgement doesn't wait for the disk",
-    caught_by=PREMATURE_DURABILITY,
-    changes="swarm.raft.follower._acknowledge_append",
-    rule="PAPER fig. 2: persistent before responding",
-    rare=True,
-)(lambda _, raft, source, index: raft.send(AppendEntriesReply(raft.term, raft.id, source, index)))
 
 
 def _clamp_submitted_index(original: Any, log: Log) -> Any:

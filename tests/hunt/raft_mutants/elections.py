@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, set_attributes_after_call
+from simswarm.hunt.mutants.examples import UNSAFE_VOTES, WRONG_LEADERS, WRONG_MAJORITY
+from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.raft import Entry, Role, candidate, leader, quorum
 from simswarm.swarm.raft.messages import (
     AppendEntries,
@@ -31,9 +32,9 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raft.raft import Raft
-from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raft.step import RULES
 from simswarm.swarm.raftmember.wal import WriteAheadLog
+from tests.hunt.raft_mutants.helpers import set_attributes_after_call
 
 ELECTION_RULES = (
     "members follow the leader they hear",
@@ -215,32 +216,6 @@ def _keep_vote_in_new_term(original: Any, raft: Raft, term: int) -> None:
     raft.vote = vote
 
 
-UNSAFE_VOTES = (
-    "one vote per term",
-    "durable before acknowledged",
-    "election safety",
-    "leader completeness",
-    "elected by a majority",
-    "no impossible state (AssertionError)",
-)
-WRONG_LEADERS = ("leader completeness", "state machine safety", "committed entries are durable")
-WRONG_MAJORITY = ("elected by a majority", "election safety", "committed entries are durable")
-
-
-@bug(
-    "E01",
-    "a vote is not stored",
-    caught_by=UNSAFE_VOTES,
-    changes="swarm.raft.rawnode.RawNode._take_hard_state",
-    rule="PAPER fig. 2: votedFor is persistent",
-    report="https://github.com/seaweedfs/raft/pull/9",
-    rare=True,
-)
-def _skip_persisting_vote(original: Any, node: RawNode, *args: Any) -> HardState | None:
-    state = original(node, *args)
-    return HardState(state.term, 0, state.commit) if state else None
-
-
 @bug(
     "E02",
     "vote and term are two writes, the vote first",
@@ -267,20 +242,6 @@ bug(
     report="https://github.com/ktoso/akka-raft/issues/56",
     rare=True,
 )(set_attributes_after_call(vote=0))
-
-
-@bug(
-    "E05",
-    "duplicate replies from one voter count as separate votes",
-    caught_by=(*WRONG_MAJORITY, "a leader is elected"),
-    changes="swarm.raft.raft.Raft.record_vote",
-    rule="PAPER 5.2: votes from a majority of servers",
-    report="https://github.com/ktoso/akka-raft/issues/45",
-)
-def _count_duplicate_votes(_: Any, raft: Raft, voter: int, granted: bool) -> VoteResult:
-    raft.votes[voter + 1000 * len(raft.votes)] = granted
-    yes = sum(raft.votes.values())
-    return quorum.vote_result(yes, len(raft.votes) - yes, len(raft.membership.voters))
 
 
 @bug(
@@ -352,15 +313,6 @@ bug(
     rule="PAPER 5.4.1",
     rare=True,
 )(lambda *_: True)
-
-
-bug(
-    "E23",
-    "the longer log wins, whatever its terms",
-    caught_by=WRONG_LEADERS,
-    changes="swarm.raft.log.Log.is_up_to_date",
-    rule="PAPER 5.4.1: the later term, then the longer log",
-)(lambda _, log, index, term: index >= log.last_index)
 
 
 @bug(

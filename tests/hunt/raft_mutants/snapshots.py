@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from simswarm.hunt.mutants.examples import DATA_LOSS, install_snapshot
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.base.effects import WriteMode
 from simswarm.swarm.base.values import replace
@@ -34,21 +35,6 @@ from simswarm.swarm.raftmember.snapshots import (
     snapshot_file_name,
 )
 
-ASSERTION_FAILS = "no impossible state (AssertionError)"
-DATA_LOSS = (
-    "committed entries are durable",
-    "state machine safety",
-    "leader completeness",
-    "log matching",
-    "durable index is correct",
-    "durable before acknowledged",
-    "no conflict with committed entries",
-    "snapshots retain later entries",
-    "entries come from leaders",
-    ASSERTION_FAILS,
-    "no impossible state (StorageCorrupt)",
-    "no impossible state (IndexError)",
-)
 WRONG_STATES = (
     "snapshots match the log",
     "applied entries match the log",
@@ -66,31 +52,6 @@ WRONG_MEMBERS = (
 STALLED = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
 MAX_SNAPSHOT_BYTES = 256
 """The size of the largest snapshot that is still sent with bug N11."""
-
-
-def _install_snapshot(raft: Raft, message: InstallSnapshot) -> None:
-    snapshot = raft.snapshot = raft.pending_snapshot = message.snapshot
-    raft.log.restore(snapshot)
-    raft.adopt(snapshot.membership)
-    raft.needs_slow_path = True
-    follower._acknowledge_append(raft, message.source, snapshot.index)
-
-
-@bug(
-    "N01",
-    "a snapshot discards the whole log, even the entries after it",
-    caught_by=DATA_LOSS,
-    changes="swarm.raft.follower.on_snapshot",
-    rule="PAPER fig. 13, InstallSnapshot 6: keep the entries after the snapshot",
-    report="https://github.com/camunda/camunda/issues/6092",
-)
-def _discard_entries_after_snapshot(original: Any, raft: Raft, message: InstallSnapshot) -> None:
-    log, snapshot = raft.log, message.snapshot
-    if log.committed < snapshot.index and log.term_at(snapshot.index) == snapshot.term:
-        follower.record_leader_contact(raft, message.source)
-        _install_snapshot(raft, message)
-    else:
-        original(raft, message)
 
 
 @bug(
@@ -192,7 +153,7 @@ def _install_stale_snapshot(original: Any, raft: Raft, message: InstallSnapshot)
         log.committed = log.applied = min(log.applied, snapshot.index)
         log.persisted = min(log.persisted, snapshot.index)
         log.committed -= 1
-        _install_snapshot(raft, message)
+        install_snapshot(raft, message)
     else:
         original(raft, message)
 
