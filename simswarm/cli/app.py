@@ -61,8 +61,6 @@ _SUGGESTIONS = {
     "compare": "'simswarm validate SCENARIO --bundle BUNDLE' for a real run, "
     "or 'simswarm diff A B' for two simulated runs",
     "calibrate": "'simswarm validate SCENARIO --calibrate FILE'",
-    "export": "'simswarm trace BUNDLE --tla DIR'",
-    "tla": "'simswarm trace BUNDLE --tla DIR'",
     "schema": "'simswarm check --schema'",
 }
 """Hints for features that users expect to be commands, but that are options of another command."""

@@ -1,31 +1,23 @@
-"""`simswarm trace`: the records of a bundle, as NDJSON or as a TLA+ trace."""
+"""`simswarm trace`: the records of a bundle, as NDJSON."""
 
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
-from importlib.resources import files
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import (
-    NOT_DETERMINISTIC,
     InvalidUsage,
     handle_errors,
-    print_failure,
-    refuse_options,
 )
 from simswarm.cli.run import parse_duration_option
-from simswarm.cli.state import print_detail, print_json, print_json_stream, put, state, warn
-from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
+from simswarm.cli.state import print_json_stream, put, state
 from simswarm.swarm.base.errors import InvalidSpec
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
-
-SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
 KIND = Annotated[
     list[str] | None,
@@ -49,15 +41,6 @@ UNTIL = Annotated[
     str | None, typer.Option(metavar="TIME", help="Print only records at or before this time.")
 ]
 
-TLA = Annotated[
-    Path | None,
-    typer.Option(
-        metavar="DIR",
-        help="Write the Raft events and their TLA+ specification to this directory, for the "
-        "TLC model checker.",
-    ),
-]
-
 
 @handle_errors
 def trace(
@@ -66,21 +49,14 @@ def trace(
     node: NODE = None,
     since: SINCE = None,
     until: UNTIL = None,
-    tla: TLA = None,
 ) -> None:
-    """Print a run's trace as NDJSON, or export its Raft events to TLA+.
+    """Print a run's trace as NDJSON.
 
     With --format json, the records are printed as one object.
 
     Example:
         simswarm trace last --kind 'task.*' --since 20s
-        simswarm trace last --tla spec
     """
-    if tla is not None:
-        filters = {"--kind": bool(kind), "--node": bool(node), "--since": since}
-        refuse_options("--tla needs all Raft events from the start of the run", filters)
-        _export_tla(bundle, tla, until)
-        return
     patterns, nodes = kind or [], node or []
     for pattern in patterns:
         _check_kind(pattern)
@@ -107,41 +83,6 @@ def trace(
         put(line.decode(errors="replace"))
         if state.is_stdout_closed:
             return
-
-
-def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
-    """Replay a run, and write its Raft events with the specification to check them against."""
-    from simswarm.check.raft.formal.tla import TRACE_MODULE, format_module
-    from simswarm.runner.formal import record_raft_events
-    from simswarm.scenario.loading.load import load_locked
-
-    opened = open_bundle(bundle)
-    if "live" in opened.result:
-        raise InvalidUsage(
-            f"--tla replays a simulated run, but {opened.path} is a real run; "
-            "simulate its scenario with simswarm run"
-        )
-    trace_file = folder / f"{TRACE_MODULE}.tla"
-    refuse_overwriting_inputs(folder, trace_file, *(folder / name for name in SPECIFICATION))
-    end = None if until is None else parse_duration_option(until, "--until")
-    replayed = record_raft_events(load_locked(opened.lock), end)
-    if until is None and replayed.digest != opened.result.get("digest"):
-        message = "the run could not be reproduced: simswarm replay --verify shows where it differs"
-        warn(message)
-        print_failure(NOT_DETERMINISTIC, message)
-        raise typer.Exit(NOT_DETERMINISTIC)
-    count = len(replayed.events)
-    note = f"{opened.path.name}: {count} Raft events"
-    write_file(trace_file, format_module(replayed.events, replayed.members, note))
-    for name in SPECIFICATION:
-        text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
-        write_file(folder / name, text)
-    if state.format != "text":
-        print_json({"folder": str(folder), "format": "tla", "events": count})
-        return
-    put(f"{folder}: {count} Raft events, and the specification")
-    command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
-    print_detail(f"check   {command}   (in that directory; see docs/how-to/formal.md)", wrap=False)
 
 
 def _check_kind(pattern: str) -> None:

@@ -86,7 +86,6 @@ def test_an_invalid_file_prints_its_problems(cli, here):
         *("run tiny.yaml", "check tiny.yaml", "check --explain E110", "replay last", "demo --list"),
         *("replay last --verify", "replay last --to 3s", "trace last", "diff last last"),
         *("plot last", "sweep tiny.yaml --seeds 1..2 -j 1 --out sw", "doctor", "check --schema"),
-        "trace last --tla tla",
     ],
 )
 def test_every_command_prints_one_json_object(cli, words):

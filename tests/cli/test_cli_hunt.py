@@ -110,7 +110,6 @@ def test_a_hunts_bundle_is_refused_where_a_swarm_is_needed(capsys, file):
     assert run(["run", file, "-q"]) == 0
     for words in (
         ["replay", "last", "--to", "1s"],
-        ["trace", "last", "--tla", "tla"],
         ["explain", "last", "task", "web.1"],
         ["validate", "leader-crash", "--bundle", "last"],
     ):

@@ -30,7 +30,6 @@ def test_help_lists_the_commands_of_the_main_uses_first(capsys):
     [
         ("compare a b", "validate SCENARIO --bundle"),
         ("calibrate last", "validate SCENARIO --calibrate"),
-        ("export last --to tla", "trace BUNDLE --tla"),
         ("schema", "check --schema"),
         ("valdate", "Did you mean 'validate'?"),
     ],
@@ -50,7 +49,6 @@ def test_an_unknown_command_gets_the_right_hint(line, hint, capsys):
         ("check --schema --env A=1 --env-file a.env", "leave out --env, --env-file"),
         ("check --schema --format junit", "leave out --format junit"),
         ("check --explain E110 a.yaml", "leave out a.yaml"),
-        ("trace last --tla out --kind x --node m1 --since 0s", "leave out --kind, --node, --since"),
         ("validate a.yaml --bundle last --on far --runs 2", "leave out --on, --runs"),
         ("validate a.yaml --bundle last --allow-privileges", "leave out --allow-privileges"),
         ("validate a.yaml --columns simulated --bundle last", "leave out --bundle"),

@@ -64,7 +64,6 @@ OUTPUT_OPTIONS = {
     "shrink --out": "bundle.yaml bundle.yaml",
     "validate --out": "key.txt shop.yaml --columns simulated",
     "validate --calibrate": "stack.yml shop.yaml",
-    "trace --tla": ". RaftTrace.cfg",
     "lab hunt --out": "ada/node.py ada/node.py:Node",
     "lab grade --results": "stages.json ada/node.py:Node --stages stages.json",
     "serve --record": "stack.yml shop.yaml",
@@ -154,8 +153,7 @@ def test_every_output_option_is_listed():
     ],
 )
 def test_no_output_option_overwrites_an_input(line, bundle, capsys, monkeypatch):
-    for name in ("bundle.yaml", "RaftTrace.cfg"):
-        shutil.copy(bundle, name)
+    shutil.copy(bundle, "bundle.yaml")
     monkeypatch.delattr(Auditor, "audit")  # The refusal must come before the work.
     monkeypatch.delattr(ScenarioRunner, "form")
     assert run(line.split()) == 2

@@ -100,14 +100,6 @@ def test_a_column_of_a_sweep_doesnt_choose_the_directory_of_its_plot(victim):
     assert len(list(Path("out").glob("*-ecdf.png"))) == 1
 
 
-def test_a_tla_module_replaces_a_link(victim):
-    assert run(("run", "tiny.yaml", "--out", "out")) == 0
-    (bundle,) = Path("out").iterdir()
-    plant("out/RunTrace.tla", victim)
-    assert run(("trace", str(bundle), "--tla", "out")) == 0
-    assert not Path("out/RunTrace.tla").is_symlink()
-
-
 def test_init_creates_nothing_through_a_dangling_link(victim):
     plant("stack.yml", victim.with_name("new"))
     assert run(("init",)) == 2

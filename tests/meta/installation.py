@@ -43,7 +43,6 @@ EXIT_CODES = {
     "trace last": 0,
     "explain last task web.1": 0,
     "diff last last": 0,
-    "trace last --tla tla": 0,
     "validate web.yaml --bundle last --calibrate measured.yaml": 2,
     "sweep web.yaml --seeds 1..2 -j 2": 0,
     "plot last": 0,

@@ -317,7 +317,6 @@ def test_a_bundle_with_other_expectations_is_refused(here, capsys):
     ("line", "message"),
     [
         ("validate crash.yaml --columns simulated,docker --bundle", "add the column live"),
-        ("trace --tla out --until 1s", "is a real run"),
     ],
 )
 def test_options_that_cannot_use_a_real_run_refuse_it(here, real_bundle, capsys, line, message):

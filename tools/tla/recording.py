@@ -23,8 +23,6 @@ from typing import Any
 
 import msgspec
 
-from simswarm.check.raft.formal import tla
-from simswarm.check.raft.formal.tla import EntryPayloadIds, Event, Head, remove_irrelevant_events
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Reply, Send, Write, Written
 from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
@@ -51,6 +49,8 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk, SnapshotStatus
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
+from tools.tla import module as tla
+from tools.tla.module import EntryPayloadIds, Event, Head, remove_irrelevant_events
 
 _ROLES = {role: tla.format_string(role.name.lower()) for role in Role}
 # msgspec accepts a union type as a value; mypy has no way to say that

@@ -8,15 +8,14 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner
 
-from simswarm.check.raft.formal.tla import EntryPayloadIds, Event
-from simswarm.cli.app import app
-from simswarm.runner.formal import record_raft_events
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft import Entry, EntryKind
+from tools.tla.__main__ import main
+from tools.tla.export import record_raft_events
+from tools.tla.module import EntryPayloadIds, Event
 
 HEAD = """
 simswarm: 1
@@ -138,13 +137,10 @@ def test_events_outside_the_specification_are_refused() -> None:
         contents.encode_entry(Entry(1, 3, b"y", EntryKind.CONFIG))
 
 
-def test_trace_writes_a_bundle_as_modules(tmp_path: Path) -> None:
-    from simswarm.runner.runner import play
-
-    bundle = play(load_scenario(HEAD + RUNS["crashes"])).save(tmp_path / "x.swrun")
-    folder = tmp_path / "tla"
-    done = CliRunner().invoke(app, ["trace", str(bundle), "--tla", str(folder)])
-    assert done.exit_code == 0, done.output
+def test_the_tool_writes_a_run_as_modules(tmp_path: Path) -> None:
+    file, folder = tmp_path / "crashes.yaml", tmp_path / "tla"
+    file.write_text(HEAD + RUNS["crashes"])
+    assert main([str(file), str(folder)]) == 0
     assert sorted(path.name for path in folder.iterdir()) == [
         "RaftTrace.cfg",
         "RaftTrace.tla",

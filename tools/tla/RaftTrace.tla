@@ -1,7 +1,7 @@
 ------------------------------- MODULE RaftTrace -------------------------------
 (* Checks that a recorded run is a behavior of SwarmRaft.                        *)
 (*                                                                               *)
-(* RunTrace (written by `simswarm trace --tla DIR`) lists the run's events in    *)
+(* RunTrace (written by `python -m tools.tla`) lists the run's events in         *)
 (* order. Each event names one action of SwarmRaft with all its parameters, and  *)
 (* only that action may be taken. There is thus at most one behavior. TLC either *)
 (* follows it to the end, or stops ("Deadlock reached") at event `at`, which is  *)

@@ -6,15 +6,14 @@ import os
 import shutil
 import subprocess
 from collections.abc import Callable, Sequence
-from importlib.resources import files
 from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
-from simswarm.check.raft.formal.tla import Event, format_module
+from tools.tla.export import write_modules
+from tools.tla.module import Event
 
-SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 Verdict = tuple[bool, str]
 """True if TLC accepts the trace, and its output."""
 
@@ -56,10 +55,7 @@ def judge(tlc: Callable[[Path], Verdict], tmp_path: Path) -> Callable[[Sequence[
     """Return TLC's verdict on events of m1, m2 and m3."""
 
     def check(events: Sequence[Event]) -> Verdict:
-        for name in SPECIFICATION:
-            text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
-            (tmp_path / name).write_text(text)
-        (tmp_path / "RunTrace.tla").write_text(format_module(events, ("m1", "m2", "m3"), "a test"))
+        write_modules(tmp_path, events, ("m1", "m2", "m3"), "a test")
         return tlc(tmp_path)
 
     return check
