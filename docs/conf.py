@@ -33,6 +33,9 @@ include_patterns = [
     "simswarm/swarm/raft/README.md",
     "tools/README.md",
     "tools/benchmarks/README.md",
+    "tools/fuzz/README.md",
+    "tools/tla/README.md",
+    "tests/oracles/README.md",
 ]
 
 SIDEBAR = {
@@ -56,7 +59,6 @@ SIDEBAR = {
         "docs/how-to/lab",
         "docs/how-to/lab-libraries",
         "docs/how-to/histories",
-        "docs/how-to/formal",
     ],
     "Teachers and students": [
         "docs/how-to/playground",
@@ -80,7 +82,7 @@ SIDEBAR = {
         "docs/reference/docker-cli",
         "docs/reference/live",
         "docs/reference/invariants",
-        "docs/reference/outcome",
+        "docs/reference/quirks",
         "docs/reference/hunted-members",
         "docs/reference/lab-process",
         "SECURITY",
@@ -100,6 +102,9 @@ SIDEBAR = {
         "docs/reference/style",
         "tools/README",
         "tools/benchmarks/README",
+        "tools/fuzz/README",
+        "tests/oracles/README",
+        "tools/tla/README",
         "CHANGELOG",
     ],
 }

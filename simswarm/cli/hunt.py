@@ -178,7 +178,6 @@ def hunt(
     file_options |= {"--between": between, "--no-quorum": not keep_quorum}
     if mutant:
         _require_known_mutant(mutant)
-    can_recover = True
     if file is None:
         for flag, value in file_options.items():
             if value:
@@ -188,10 +187,11 @@ def hunt(
         if mutant:
             raise InvalidUsage(f"--mutant {mutant} only applies to a hunt without FILE")
         settings = build_overrides(set, env, env_file)
-        swarm, can_recover = _build_swarm_target(file, profile, settings, between, keep_quorum, out)
+        swarm = _build_swarm_target(file, profile, settings, between, keep_quorum, out)
         target = replace(
             swarm, shrink_seconds=parse_duration_option(shrink_for, "--shrink-for") / 1e9
         )
+    can_recover = file is None or bool(swarm.recovery)
     limit = _parse_budget(budget)
     first, last = _choose_seed_range(seeds, endless=limit is not None)
     from simswarm.hunt.search import Search, get_journal_directory
@@ -241,11 +241,8 @@ def _build_swarm_target(
     between: str | None,
     keep_quorum: bool,
     out: Path | None,
-) -> tuple[SwarmTarget, bool]:
-    """Return the fuzzing target for a scenario file, and whether its swarm can recover.
-
-    Recovery is checked in a run without injected faults.
-    """
+) -> SwarmTarget:
+    """Return the fuzzing target for a scenario file, after running it without injected faults."""
     from simswarm.hunt.swarm.target import PROFILES, SwarmTarget
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import format_locked_scenario
@@ -264,12 +261,13 @@ def _build_swarm_target(
             f"--between {between}: {file} ends at {format_duration(scenario.until)}, so later "
             "faults wouldn't happen; choose an earlier window, or extend the run with --set until=…"
         )
-    can_recover = _run_without_faults(scenario, file)
-    return SwarmTarget(format_locked_scenario(scenario), profile, keep_quorum, window), can_recover
+    recovery = _run_without_faults(scenario, file)
+    text = format_locked_scenario(scenario)
+    return SwarmTarget(text, profile, keep_quorum, window, recovery=recovery)
 
 
-def _run_without_faults(scenario: Scenario, file: str) -> bool:
-    """Run a scenario without injected faults, and return True if its swarm can recover.
+def _run_without_faults(scenario: Scenario, file: str) -> tuple[str, ...]:
+    """Run a scenario without injected faults, and return the expectations of recovery it meets.
 
     Any failure other than a failed expectation is a bug in the swarm, which the hunt will find and
     shrink.
@@ -277,8 +275,8 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
     Raises:
         InvalidUsage: An expectation fails even without injected faults.
     """
-    from simswarm.hunt.raft.run import NOT_RECOVERABLE
     from simswarm.hunt.swarm.failures import run_scenario
+    from simswarm.hunt.swarm.recovery import find_requirements
 
     print_status(f"running {file} without faults first …")
     outcome = run_scenario(scenario)
@@ -292,7 +290,10 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
     for premise in outcome.run.unmet_premises if outcome.run else ():
         if premise.cause == "command":
             warn(f"warning: {premise.name} fails even without random faults: {premise.advice}")
-    return outcome.to_hunt_outcome().verdict != NOT_RECOVERABLE
+    requirements = find_requirements(scenario, outcome)
+    for name in (name for name, is_met in requirements.items() if not is_met):
+        warn(f"warning: '{name}' isn't required, because it fails even without random faults")
+    return tuple(name for name, is_met in requirements.items() if is_met)
 
 
 def _require_valid_choice(flag: str, value: str, choices: Any) -> None:

@@ -200,7 +200,7 @@ class Search:
     fresh: bool = False
     """True to discard saved progress and start over."""
     can_recover: bool = True
-    """False if the target's own events leave a fault active or the swarm without a quorum."""
+    """False if the target doesn't recover even without random faults."""
     done: FinishedSeeds = field(init=False)
 
     def __post_init__(self) -> None:

@@ -1,6 +1,6 @@
 """Lists the known bugs and limitations of Docker that simswarm reproduces.
 
-A missed deadline names the quirk that caused it, and the outcome checks exempt all of them.
+A missed deadline names the quirk that caused it, and `tests/oracles/` exempts all of them.
 """
 
 from enum import Enum

@@ -23,7 +23,7 @@ def list_shipped_scenarios() -> dict[str, Path]:
     """
     folder = get_shipped_directory()
     lessons = sorted(folder.glob("teaching/[0-9]*.yaml"))
-    others = [*sorted(folder.glob("incidents/*.yaml")), *sorted(folder.glob("hunting/*.yaml"))]
+    others = sorted(folder.glob("incidents/*.yaml"))
     return {re.sub(r"^\d+-", "", path.stem): path for path in (*lessons, *others)}
 
 

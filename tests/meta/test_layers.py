@@ -37,6 +37,7 @@ FORBIDDEN_IMPORTS = [
     ("worlds.live.driver", "cryptography"),
     ("swarm.pki.encryption", "secrets"),
     ("runner.runner", "simswarm.hunt"),
+    ("hunt.search", "tests"),
     ("runner.fork", "simswarm.analysis.audit"),
     ("live.runner", "simswarm.analysis.audit"),
     *(("swarm.manager.routing", module) for module in IO_MODULES),

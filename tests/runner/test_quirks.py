@@ -11,13 +11,12 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_the_table_equals_the_enum():
-    page = (ROOT / "docs" / "reference" / "outcome.md").read_text()
-    section = page.partition("\n## Quirks of Docker\n")[2].partition("\n## ")[0]
-    rows = re.findall(r"^\| (.+) \| (.+) \| (.+) \|$", section, re.MULTILINE)[2:]
+    page = (ROOT / "docs" / "reference" / "quirks.md").read_text()
+    rows = re.findall(r"^\| (.+) \| (.+) \| (.+) \|$", page, re.MULTILINE)[2:]
     assert rows == [(quirk.label, quirk.effect, quirk.source) for quirk in Quirk]
 
 
 def test_every_quirk_is_used_by_a_check():
-    modules = (ROOT / "simswarm" / "runner" / "outcome").rglob("*.py")
+    modules = (ROOT / "tests" / "oracles").rglob("*.py")
     used = {name for path in modules for name in re.findall(r"\bQuirk\.(\w+)", path.read_text())}
     assert used == {quirk.name for quirk in Quirk}

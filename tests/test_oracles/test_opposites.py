@@ -8,7 +8,7 @@ from pathlib import Path
 import simswarm
 from tests.oracles.checks import CHECKS
 
-PAGE = Path(__file__).parents[2] / "docs" / "reference" / "outcome.md"
+PAGE = Path(__file__).parents[1] / "oracles" / "README.md"
 SCENARIO = """\
 simswarm: 1
 name: listed

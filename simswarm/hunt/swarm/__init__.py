@@ -3,5 +3,5 @@
     file ──Target──> seed ──draw──> events ──run──> RunOutcome ──shrink──> the smallest file
 
 Reading order: `target` (draws faults, runs and shrinks), `failures` (compares failed runs),
-`simplifications` (for the shrinker).
+`recovery` (what must hold after the faults), `simplifications` (for the shrinker).
 """

@@ -210,7 +210,7 @@ class _ShrinkingPasses:
         for end in (-(-at // SECOND) * SECOND, -(-(at + 1) // (10 * MILLISECOND)) * 10_000_000):
             best = shrinker.best
             if best.until is None or end < best.until:
-                kept = tuple(_select_events_until(end, best.events))
+                kept = tuple(select_events_until(end, best.events))
                 changes = {
                     "until": end,
                     "events": kept,
@@ -305,7 +305,7 @@ def _pin_expectation_names(expectations: Sequence[Expectation]) -> tuple[Expecta
     )
 
 
-def _select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
+def select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
     """Return the events that may have fired by the given time.
 
     Events that wait for later events are omitted.

@@ -18,8 +18,9 @@ from hashlib import sha256
 from typing import Any, ClassVar
 
 from simswarm.files.problems import did_you_mean
-from simswarm.hunt.raft.run import Outcome
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
+from simswarm.hunt.swarm.recovery import check_recovery
 from simswarm.hunt.swarm.simplifications import (
     FAULTS,
     FaultFreeControl,
@@ -121,6 +122,8 @@ class SwarmTarget:
     """The period in which faults are drawn, in nanoseconds."""
     shrink_seconds: float = math.inf
     """The longest time for shrinking one failure."""
+    recovery: tuple[str, ...] = ()
+    """The names of the expectations that must hold after the faults (see `recovery.py`)."""
     chunk: ClassVar[int] = 3
     """The number of seeds per job; a job takes about a second."""
 
@@ -147,7 +150,21 @@ class SwarmTarget:
     def run_seeds(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Run the scenario once per seed with random faults, and yield (seed, outcome) pairs."""
         for seed in seeds:
-            yield seed, self.play(self.scenario(seed), digest=False).to_hunt_outcome()
+            yield seed, self._judge(self.scenario(seed))
+
+    def _judge(self, scenario: Scenario) -> Outcome:
+        """Run a scenario, and check that its swarm recovers unless the run has already failed."""
+        outcome = self.play(scenario, digest=False).to_hunt_outcome()
+        if outcome.violated:
+            return outcome
+        if self.recovery:
+            recovery = check_recovery(scenario, outcome.at, self.recovery)
+            if recovery.outcome.failure is not None:
+                return recovery.outcome.to_hunt_outcome()
+            if all(verdict == "pass" for verdict in recovery.verdicts.values()):
+                return outcome
+        is_passed = outcome.verdict == PASSED
+        return dataclasses.replace(outcome, verdict=NOT_RECOVERABLE) if is_passed else outcome
 
     def scenario(self, seed: int) -> Scenario:
         """Build the scenario for a seed, including its random faults."""
@@ -178,6 +195,8 @@ class SwarmTarget:
     def _rerun_failing_seed(self, seed: int) -> tuple[Scenario, RunOutcome]:
         scenario = self.scenario(seed)
         outcome = self.play(scenario)
+        if outcome.failure is None and self.recovery:
+            scenario, outcome = check_recovery(scenario, outcome.at, self.recovery)
         if outcome.failure is None:
             raise NotReproducible(seed)
         return scenario, outcome

@@ -1,6 +1,6 @@
 """Recognizes the tasks that a quirk of Docker keeps from starting or from being updated.
 
-`waits.py` uses these conditions to explain a missed deadline, and the outcome checks to exempt a
+`waits.py` uses these conditions to explain a missed deadline, and `tests/oracles/` to exempt a
 swarm. `runner/quirks.py` gives the source of each quirk.
 """
 

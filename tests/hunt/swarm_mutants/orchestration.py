@@ -1,6 +1,6 @@
 """Planted bugs of orchestrators, which occur although consensus works (group O).
 
-They are hunted in whole swarms (`hunt/swarm/`, `scenarios/hunting/`). Ids from O40 on are rules
+They are hunted in whole swarms (`tools/fuzz/`). Ids from O40 on are rules
 without a public report.
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first

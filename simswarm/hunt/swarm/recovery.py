@@ -1,0 +1,143 @@
+"""Checks that a swarm recovers after the last fault, with ordinary expectations.
+
+    a scenario that has passed ──> the same events, then time to recover ──> a leader, `converged`,
+                                                                             `availability`
+
+The check is a second run, because a longer first run would change the meaning of the scenario's own
+expectations, such as `at_end`. If it fails, its scenario is a counterexample like any other.
+
+A hunt requires only the expectations that the scenario meets without random faults. For example, a
+service that crashes in a loop never converges, and that is no finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
+from simswarm.hunt.swarm.simplifications import is_generated_event, select_events_until
+from simswarm.scenario.model import Event, Expectation, Scenario, actions
+from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
+
+LIMIT: Duration = 6 * MINUTE
+"""The time that a swarm gets to recover. It exceeds Swarm's longest retry interval, which is the
+allocator's 5 minutes."""
+FAULT_FREE_LIMIT: Duration = LIMIT // 2
+"""The time that it gets without random faults. It is shorter, so that a stack that is merely slow
+doesn't miss `LIMIT` by chance."""
+EARLY_DELAYS = (5 * SECOND, MINUTE)
+"""Requests are first checked after these delays, because simulating all of `LIMIT` is slow."""
+REQUEST_WINDOW: Duration = 10 * SECOND
+"""The time during which all requests must succeed; longer for a flow with a very low rate."""
+
+
+class Recovery(NamedTuple):
+    """A run that checks recovery."""
+
+    scenario: Scenario
+    outcome: RunOutcome
+
+    @property
+    def verdicts(self) -> dict[str, str]:
+        """The verdict of each expectation, by name."""
+        results = self.outcome.run.expectations if self.outcome.run else ()
+        return {result.name: result.verdict for result in results}
+
+
+def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, bool]:
+    """Return the name of each expectation of recovery, and whether a hunt can require it.
+
+    Args:
+        scenario: The scenario without random faults.
+        outcome: The result of its run.
+    """
+    has_services = outcome.run is None or bool(outcome.run.result["services"])
+    candidates = _build_expectations(scenario, outcome.at, 0, FAULT_FREE_LIMIT)
+    names = [entry["name"] for entry in candidates if has_services or "converged" not in entry]
+    if outcome.failure is not None:  # A violated invariant is a finding, and proves nothing here.
+        return dict.fromkeys(names, True)
+    is_met = dict.fromkeys(names, False)
+    for delay in (*EARLY_DELAYS, FAULT_FREE_LIMIT):
+        recovery = _run_recovery(scenario, outcome.at, names, delay, FAULT_FREE_LIMIT)
+        verdicts = recovery.verdicts
+        is_met |= {name: verdicts.get(name) == "pass" for name in names}
+        names = _list_failed_flows(recovery)
+        if not names:
+            break
+    return is_met
+
+
+def check_recovery(scenario: Scenario, end: Instant, required: Collection[str]) -> Recovery:
+    """Run a scenario past its end, and return the run that decides whether the swarm recovers.
+
+    Args:
+        scenario: The scenario with its random faults.
+        end: The time at which its own run ended, in nanoseconds.
+        required: The names of the expectations to check, from `find_requirements`.
+    """
+    for delay in (*EARLY_DELAYS, LIMIT):
+        recovery = _run_recovery(scenario, end, required, delay, LIMIT)
+        failures = recovery.outcome.failures
+        if not failures or len(failures) > len(_list_failed_flows(recovery)):
+            break
+    return recovery
+
+
+def _list_failed_flows(recovery: Recovery) -> list[str]:
+    """Return the names of the failed expectations about requests, which may yet pass later."""
+    results = recovery.outcome.run.expectations if recovery.outcome.run else ()
+    failed = (result for result in results if result.verdict == "fail")
+    return [result.name for result in failed if result.kind == "availability"]
+
+
+def _run_recovery(
+    scenario: Scenario, end: Instant, names: Collection[str], delay: Duration, limit: Duration
+) -> Recovery:
+    """Run the events up to `end`, with the named expectations instead of the scenario's own."""
+    candidates = _build_expectations(scenario, end, delay, limit)
+    expect = (Expectation.model_validate(entry) for entry in candidates if entry["name"] in names)
+    due = select_events_until(end, scenario.events)
+    events = (_stop_repeating(event, end) for event in due if not _is_permanent_damage(event))
+    changes = {"until": None, "events": tuple(events), "expect": tuple(expect)}
+    longer = scenario.model_copy(update=changes)
+    return Recovery(longer, run_scenario(longer))
+
+
+def _is_permanent_damage(event: Event) -> bool:
+    """Return True for a random fault that never ends: no stack can get a destroyed disk back."""
+    match event.action:
+        case actions.Crash(lose="disk"):
+            return is_generated_event(event)
+        case actions.DiskFault(corrupt=share) if share:
+            return is_generated_event(event)
+    return False
+
+
+def _stop_repeating(event: Event, end: Instant) -> Event:
+    every = event.every
+    if every is None or (every.until is not None and every.until <= end):
+        return event
+    return event.model_copy(update={"every": every.model_copy(update={"until": end})})
+
+
+def _build_expectations(
+    scenario: Scenario, end: Instant, delay: Duration, limit: Duration
+) -> list[dict[str, Any]]:
+    """Return all expectations of recovery, in the format of a scenario file.
+
+    The swarm must converge within `limit` after `end`, and requests must succeed after `delay`.
+    """
+    deadline = {"after": format_duration(end), "within": format_duration(limit)}
+    entries: list[dict[str, Any]] = [
+        {"name": "a leader after the faults", "eventually": "raft.leader != ''", **deadline},
+        {"name": "converged after the faults", "converged": deadline},
+    ]
+    start = end + delay
+    for name, flow in zip(list_flow_names(scenario.traffic), scenario.traffic, strict=True):
+        length = max(REQUEST_WINDOW, 2 * flow.rate.interval)
+        window = f"{format_duration(start)}..{format_duration(start + length)}"
+        limits = {"flow": name, "failed_requests": 0, "during": window}
+        entries.append({"name": f"{name} succeeds after the faults", "availability": limits})
+    return entries
