@@ -116,6 +116,12 @@ def test_events_stop_at_the_end_of_the_scenario():
 
 
 def test_random_faults_that_destroy_a_disk_are_left_out():
-    crash = "{id: fault-1, at: 5s, crash: {target: m1, lose: disk}, for: 1s}"
-    assert failures(swarm(crash), LEADER) == []
-    assert failures(swarm(crash.replace("fault-1", "own")), LEADER) == [LEADER]
+    events = (
+        "{id: fault-1, at: 5s, crash: {target: m1, lose: disk}, for: 1s}",
+        "{id: fault-2, at: 5s, disk: {target: m1, corrupt: 1%}}",
+        "{id: fault-3, at: 7s, crash: m1, for: 1s}",
+        "{id: own, at: 9s, crash: {target: w1, lose: disk}, for: 1s}",
+    )
+    recovery = check_recovery(load_scenario(swarm(*events)), 20 * SECOND, [LEADER])
+    assert [event.id for event in recovery.scenario.events] == ["fault-3", "own"]
+    assert recovery.verdicts == {LEADER: "pass"}

@@ -8,5 +8,5 @@ from simswarm.swarm.base.errors import ScenarioError
 
 @pytest.mark.parametrize("line", ["x-outcome: checked", "x-services: drawn", "x-commands: valid"])
 def test_a_removed_key_is_not_taken_for_a_note(line):
-    with pytest.raises(ScenarioError, match=f"unknown key '{line.partition(':')[0]}'"):
+    with pytest.raises(ScenarioError, match="this key was removed"):
         load_scenario(f"simswarm: 1\n{line}\n")

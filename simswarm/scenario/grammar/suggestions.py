@@ -7,6 +7,8 @@ from collections.abc import Collection, Iterable
 
 from simswarm.scenario.grammar.forms import invalid
 
+REMOVED_EXTENSIONS = ("x-outcome", "x-services", "x-commands")
+"""Keys that once enabled checks. They are errors: as notes, they would let a run pass unchecked."""
 SYNONYMS = {
     "for": ("duration", "lasts", "length", "during"),
     "until": ("duration", "length", "end", "timeout"),
@@ -42,6 +44,8 @@ Matching by spelling alone would suggest an unrelated key: the closest match for
 
 def suggest_key(unknown: str, valid: Collection[str]) -> str:
     """Return a hint naming a valid synonym or similarly spelled key, or "" if there is none."""
+    if unknown in REMOVED_EXTENSIONS:
+        return "this key was removed with its checks; use `expect`, such as `converged`"
     key = _find_intended_key(unknown, valid)
     return f"did you mean '{key}'?" if key else ""
 

@@ -30,6 +30,7 @@ from simswarm.files.problems import (
 )
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.moments import parse_event_id
+from simswarm.scenario.grammar.suggestions import REMOVED_EXTENSIONS
 from simswarm.scenario.loading.applications import lint_unreachable_hosts
 from simswarm.scenario.loading.assume import (
     apply_assumed_settings,
@@ -97,8 +98,6 @@ _KNOWN_EXTENSIONS = (
 )
 """The `x-` keys that simswarm interprets. Other `x-` keys are the author's notes, and are ignored.
 """
-_REMOVED_EXTENSIONS = ("x-outcome", "x-services", "x-commands")
-"""Keys that once enabled checks. They are errors: as notes, they would let a run pass unchecked."""
 _VERBS_THAT_ADD_NAMES = filter_action_keys(lambda action: "names" in action.involves)
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
     "events": {"at": "0s", "note": "an event with an error"},
@@ -658,7 +657,7 @@ def _drop_unknown_extension_keys(data: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_unknown_extension_key(key: str) -> bool:
-    return key.startswith("x-") and key not in (*_KNOWN_EXTENSIONS, *_REMOVED_EXTENSIONS)
+    return key.startswith("x-") and key not in (*_KNOWN_EXTENSIONS, *REMOVED_EXTENSIONS)
 
 
 def _drop_unknown_extension_keys_in_list(value: Any) -> Any:
