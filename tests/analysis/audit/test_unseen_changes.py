@@ -1,4 +1,4 @@
-"""An audit and a plan name what they can't see in a stack, or in a change to it."""
+"""An audit names what it can't see in a stack, or in a change to it."""
 
 from pathlib import Path
 
