@@ -208,7 +208,11 @@ class QuietHost:
 def test_the_observed_time_waits_for_a_node_that_writes_nothing(tmp_path: Path) -> None:
     writer, reader = TraceWriter(tmp_path / "trace"), TraceReader(tmp_path / "trace")
     host, disturbances = QuietHost(reader), list[str]()
-    following = TraceFollower({"w1": cast("Any", host)}, lambda *_: None, disturbances.append)
+    following = TraceFollower(
+        {"w1": cast("Any", host)},
+        lambda *_: None,
+        lambda template, seconds: disturbances.append(template.format(f"{seconds:.1f} s")),
+    )
     host.quiet = 3 * SECOND
     following.read()
     assert following.observed_until(99) == 5

@@ -103,8 +103,8 @@ def test_a_fault_that_repeats_is_one_note(tmp_path: Path) -> None:
         runner = LiveRunner(Scenario(simswarm=1, name="x"), world)
         world.mark_origin()
         for number in range(1000):
-            world._record_host_fault(f"m1 waited 1.{number % 10} s for a file descriptor")
-        world._record_host_fault("m2 waited 1.0 s for a file descriptor")
+            world._record_host_fault("m1 waited {} for a file descriptor", 1 + number % 10 / 10)
+        world._record_host_fault("m2 waited {} for a file descriptor", 1.0)
         world.run(world.now + SECOND // 5)
         notes = [text for text in runner.finish().result["warnings"] if "waited" in text]
     finally:

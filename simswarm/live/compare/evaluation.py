@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any, Literal
 
 from simswarm.live.compare.facts import (
@@ -76,7 +76,9 @@ class Row:
         """Return the row as JSON."""
         return {
             "act": self.phase,
-            **asdict(self.name),
+            "subject": self.name.subject,
+            "what": self.name.what,
+            "kind": self.name.kind,
             "recorded": list(self.recorded),
             "simulated": self.simulated,
             "verdict": self.verdict,

@@ -20,7 +20,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import combinations
 from statistics import median
 from typing import Literal
@@ -50,8 +50,13 @@ class Name:
     """The name of the service that the metric describes, or `swarm` for cluster-wide metrics."""
     what: str
     kind: Kind
+    phrase: str = field(default="", compare=False)
+    """The quantity as named in a sentence, if `what` is too short for that."""
+    is_gossip: bool = field(default=False, compare=False)
 
 
+_NameParts = tuple[str, Kind] | tuple[str, Kind, str]
+"""The `what`, the `kind` and perhaps the `phrase` of a `Name`."""
 Facts = dict[Name, Value]
 STUCK_SECONDS = 15.0
 """Maximum time in seconds for the start or stop of a container, grace period included."""
@@ -121,7 +126,7 @@ class _HistoryWindow:
 
 def _extract_service_facts(
     view: _HistoryWindow, service: str
-) -> Iterator[tuple[tuple[str, Kind], Value]]:
+) -> Iterator[tuple[_NameParts, Value]]:
     tasks = [task for task in view.history.tasks if task.service == service and view.has(task)]
     yield from _extract_final_state(view, service, tasks)
     new_tasks = [task for task in tasks if view.within(task.created)]
@@ -145,7 +150,7 @@ def _extract_service_facts(
 
 def _extract_final_state(
     view: _HistoryWindow, service: str, tasks: list[TaskHistory]
-) -> Iterator[tuple[tuple[str, Kind], Value]]:
+) -> Iterator[tuple[_NameParts, Value]]:
     """Yield the final number of tasks in each state, and the placement of running tasks."""
     images = view.images[service]
     states: Counter[str] = Counter()
@@ -165,12 +170,12 @@ def _extract_final_state(
         if now.desired == "running" and now.node and now.state not in ENDED:
             nodes[now.node] += 1
     for words, count in sorted(states.items()):
-        yield (f"at the end {words}", "count"), count
+        yield (f"at the end {words}", "count", f"tasks that end as '{words}'"), count
     if nodes:
         yield ("most on one node", "count"), max(nodes.values())
         yield ("nodes that have any", "count"), len(nodes)
     for group, members in _group_nodes_by_label_and_event(view):
-        yield (f"on {group}", "count"), sum(nodes[name] for name in members)
+        yield (f"on {group}", "count", f"tasks on {group}"), sum(nodes[name] for name in members)
 
 
 def _group_nodes_by_label_and_event(view: _HistoryWindow) -> Iterator[tuple[str, frozenset[str]]]:
@@ -240,7 +245,7 @@ def _compute_running_task_range(view: _HistoryWindow, tasks: list[TaskHistory]) 
 
 def _extract_durations(
     view: _HistoryWindow, service: str, tasks: list[TaskHistory], new_tasks: list[TaskHistory]
-) -> Iterator[tuple[tuple[str, Kind], Value]]:
+) -> Iterator[tuple[_NameParts, Value]]:
     samples: dict[tuple[str, Kind], list[float]] = {}
 
     def add(what: str, kind: Kind, later: float | None, *earlier: float | None) -> None:
@@ -314,7 +319,7 @@ def _is_at_or_before(first_time: float | None, second_time: float | None) -> boo
 
 def _extract_task_event_orderings(
     view: _HistoryWindow, tasks: list[TaskHistory], new_tasks: list[TaskHistory]
-) -> Iterator[tuple[tuple[str, Kind], Value]]:
+) -> Iterator[tuple[_NameParts, Value]]:
     """Yield the observed orderings of events between replaced tasks and their replacements."""
     orderings: dict[str, set[str]] = {}
     for task in new_tasks:
@@ -342,7 +347,7 @@ def _extract_task_event_orderings(
         yield (pair, "order"), ORDERING_SEPARATOR.join(sorted(texts))
 
 
-def _extract_node_facts(view: _HistoryWindow) -> Iterator[tuple[tuple[str, Kind], Value]]:
+def _extract_node_facts(view: _HistoryWindow) -> Iterator[tuple[_NameParts, Value]]:
     """Yield facts about node states, leader elections and failure detection times."""
     paths: dict[str, list[str]] = {}
     for change in _drop_brief_states(view.history.nodes):
@@ -399,10 +404,11 @@ def _drop_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:
 
 def _compute_detection_time(
     view: _HistoryWindow, node: str, status: str, t: float
-) -> Iterator[tuple[tuple[str, Kind], Value]]:
+) -> Iterator[tuple[_NameParts, Value]]:
     """Return the delay between a fault or command on a node and the node's status change."""
     steps = [step for step in view.history.steps if step.subject == node and step.t <= t]
     if steps:
         # the boot time of an engine depends on its machine
         kind: Kind = "work" if steps[-1].verb == "boot" else "timer"
-        yield (f"{status} after '{steps[-1].verb}'", kind), t - steps[-1].t
+        what = f"{status} after '{steps[-1].verb}'"
+        yield (what, kind, f"the node was {what}"), t - steps[-1].t

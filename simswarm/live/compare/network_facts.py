@@ -82,10 +82,9 @@ def extract_network_facts(history: History, phase: Phase, end: float) -> Facts:
             delays.setdefault(name, []).append(t - since)
     found: Facts = {}
     for name, values in delays.items():
-        found[Name(name.subject, f"{name.what}, median", name.kind)] = median(values)
-        found[Name(name.subject, f"{name.what}, 90th percentile", name.kind)] = sorted(values)[
-            9 * (len(values) - 1) // 10
-        ]
+        slow = sorted(values)[9 * (len(values) - 1) // 10]
+        for statistic, value in (("median", median(values)), ("90th percentile", slow)):
+            found[replace(name, what=f"{name.what}, {statistic}", is_gossip=True)] = value
     found.update(count_wrong_dns_records(history, end))
     found.update(_extract_stop_orderings(history, phase.start, end))
     found.update(_count_failed_requests(history, phase.start, end))
@@ -117,10 +116,9 @@ def count_wrong_dns_records(history: History, end: float) -> Counter[Name]:
         for host, watched in networks.watched.get(task.service, {}).items():
             if watched.covers(earlier) and watched.covers(t):
                 is_listed = listed.get(host, Periods()).covers(t)
-                if is_listed and ended < earlier:
-                    wrong[Name(task.service, "stale names at the end", "count")] += 1
-                elif runs and not is_listed:
-                    wrong[Name(task.service, "missing names at the end", "count")] += 1
+                if (is_listed and ended < earlier) or (runs and not is_listed):
+                    what = f"{'stale' if is_listed else 'missing'} names at the end"
+                    wrong[Name(task.service, what, "count", is_gossip=True)] += 1
     return wrong
 
 
@@ -156,7 +154,8 @@ def _extract_stop_orderings(history: History, start: float, end: float) -> Facts
         ends = history.networks.listed.get(task.id, {}).get(task.node, Periods()).ends
         is_watched = task.service in history.networks.watched
         if is_watched and ends and start <= ends[-1] < died - TIME_PRECISION and died < end:
-            name = Name(task.service, "the name vanished / the container ended", "order")
+            what = "the name vanished / the container ended"
+            name = Name(task.service, what, "order", is_gossip=True)
             found[name] = "the name vanished before the container ended"
     return found
 

@@ -67,7 +67,7 @@ class Poller:
     """Callback that receives each trace entry and the name of its node."""
     _on_started: Callable[[str, Instant], None]
     """Callback that is invoked with the start time when a node's dockerd has started."""
-    _on_host_fault: Callable[[str], None]
+    _on_host_fault: Callable[[str, float], None]
     observed_until: Instant = field(default_factory=time.monotonic_ns)
     _roles: dict[str, tuple[Instant, LoggedRole]] = field(default_factory=dict)
     """The latest Raft role of each node that has had one, with the time it was logged."""
@@ -151,7 +151,7 @@ class Poller:
         now = time.monotonic_ns()
         silence, self._last_end = now - (self._last_end or start), now
         if silence > STALL + PERIOD:
-            self._on_host_fault(f"the swarm wasn't observed for {silence / SECOND:.1f} s")
+            self._on_host_fault("the swarm wasn't observed for {}", silence / SECOND)
         self.observed_until, self._failure = start, ""
 
     async def _read_roles(self, node: PolledNode) -> None:

@@ -19,6 +19,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import cast
 
 from simswarm.live.supervisor.node import LiveNode
 from simswarm.swarm.base.errors import Unavailable
@@ -45,7 +46,7 @@ class TraceFollower:
     _hosts: Mapping[str, LiveNode]
     _add: Callable[[str, Entry], None]
     """Callback that receives each trace entry and the name of its node."""
-    _on_host_fault: Callable[[str], None]
+    _on_host_fault: Callable[[str, float], None]
     """Callback that receives a description of each unplanned fault of the local machine."""
     _asked: Instant = 0
 
@@ -75,8 +76,8 @@ class TraceFollower:
             self._add(host.name, entry)
             if isinstance(entry, Observed) and entry.kind == "live.waited":
                 fields = dict(entry.fields)
-                lasted = f"{fields['duration']:.1f} s"
-                self._on_host_fault(f"{host.name} waited {lasted} for {fields['what']}")
+                template = f"{host.name} waited {{}} for {fields['what']}"
+                self._on_host_fault(template, cast("float", fields["duration"]))
         return bool(entries)
 
     def observed_until(self, now: Instant) -> Instant:
@@ -93,8 +94,6 @@ class TraceFollower:
         if silence > STALL:
             host.stalled = silence
         elif host.stalled:
-            lasted = f"{host.stalled / SECOND:.1f} s"
-            self._on_host_fault(
-                f"{host.name} was stalled for {lasted} by a slow disk or a blocked process"
-            )
+            template = f"{host.name} was stalled for {{}} by a slow disk or a blocked process"
+            self._on_host_fault(template, host.stalled / SECOND)
             host.stalled = 0

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from typing import NamedTuple
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-
-_SECONDS = re.compile(r"\b[0-9]+\.[0-9] s\b")
-"""Matches durations in warnings, so that they can be ignored during deduplication."""
 
 
 class _RepeatedWarning(NamedTuple):
@@ -24,9 +20,8 @@ class DeduplicatedWarnings:
     def __init__(self) -> None:
         self._notes: dict[str, _RepeatedWarning] = {}
 
-    def add(self, text: str, at: Instant) -> bool:
-        """Record an occurrence of a warning; return True if it is the first occurrence."""
-        key = _SECONDS.sub("", text)
+    def add(self, key: str, text: str, at: Instant) -> bool:
+        """Record an occurrence of the warning `key`; return True if it is the first occurrence."""
         note = self._notes.get(key, _RepeatedWarning(text, at, at, 0))
         self._notes[key] = note._replace(last=at, times=note.times + 1)
         return note.times == 0

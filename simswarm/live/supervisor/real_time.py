@@ -434,7 +434,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         now = time.monotonic_ns()
         if 0 < self._last_turn < now - STALL and any(host.up for host in self.hosts.values()):
             lasted = (now - self._last_turn) / SECOND
-            self._record_host_fault(f"simswarm itself was stalled for {lasted:.1f} s")
+            self._record_host_fault("simswarm itself was stalled for {}", lasted)
         self._last_turn = now
         self._check_host_connections(now)
         due = min(self.env.next_due(), until)
@@ -458,12 +458,17 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                     at = host.machine.clock.convert_monotonic_time(news.at)
                     self.add_entry(name, Observed(at, news.kind, news.fields))
 
-    def _record_host_fault(self, text: str) -> None:
-        """Record an unplanned fault of the local machine, such as a stall."""
+    def _record_host_fault(self, template: str, seconds: float | None = None) -> None:
+        """Record an unplanned fault of the local machine, such as a stall.
+
+        If the fault lasted `seconds`, `template` has `{}` in their place. Faults with the same
+        template are reported together.
+        """
+        text = template if seconds is None else template.format(f"{seconds:.1f} s")
         self.last_host_fault = text
         if self._recorder.origin is not None:
             at = time.monotonic_ns() - self.origin
-            if self.host_faults.add(text, at):
+            if self.host_faults.add(template, text, at):
                 self.observe("", "live.host_fault", text=text)
             self.on_host_fault(at, text)
 

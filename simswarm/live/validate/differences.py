@@ -28,7 +28,6 @@ TIMERS = {
     "replacement had to wait": "the restart delay (restart_policy.delay)",
 }
 """Maps each metric that can fail a validation to the Swarm timer that it measures."""
-_GOSSIP_PREFIXES = ("name ", "gossip ", "the name ", "stale names", "missing names")
 
 
 @dataclass(frozen=True)
@@ -94,7 +93,7 @@ def _compare_facts(
     for row in comparison.differences:
         if row.name.kind == "work":
             continue
-        kind: Kind = "gossip" if row.name.what.startswith(_GOSSIP_PREFIXES) else row.name.kind
+        kind: Kind = "gossip" if row.name.is_gossip else row.name.kind
         decides = row.name.what in TIMERS and _is_duration_always_mispredicted(row, runs)
         timer = TIMERS[row.name.what] if decides else ""
         doubt = _find_inconclusive_reason(row) if row.name.what in TIMERS and not decides else ""
@@ -144,13 +143,5 @@ def _format_row(row: Row) -> str:
     )
     simulated = missing if row.simulated == NOT_SEEN else row.simulated.replace(" … ", "..") + unit
     subject = "" if row.name.subject == "swarm" else f"{row.name.subject}: "
-    what = "" if row.name.kind == "order" else f"{_describe_fact(row.name.what)}: "
+    what = "" if row.name.kind == "order" else f"{row.name.phrase or row.name.what}: "
     return f"{subject}{what}{real}, simulated {simulated} (at: {format_phase_title(row.phase)})"
-
-
-def _describe_fact(fact_name: str) -> str:
-    if fact_name.startswith(("down after", "ready after")):
-        return f"the node was {fact_name}"
-    if fact_name.startswith("at the end "):
-        return f"tasks that end as '{fact_name.removeprefix('at the end ')}'"
-    return f"tasks {fact_name}" if fact_name.startswith("on ") else fact_name
