@@ -98,3 +98,13 @@ def test_long_legend_labels_stay_inside_the_figure(by):
 def test_no_line_joins_a_zero_that_means_unlimited(path, style):
     figure = build_table((path,), [(0, 5.0), (1, 20.0), (2, 10.0)]).plot(by=path).figure
     assert figure.axes[0].lines[0].get_linestyle() == style
+
+
+def test_a_semicolon_does_not_split_the_name_of_a_failed_expectation(tmp_path, capsys):
+    file = tmp_path / "scenario.yaml"
+    file.write_text(
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 1s\n"
+        "expect: [{name: 'one; two', always: 'false'}]\n"
+    )
+    run(["sweep", str(file), "--seeds=1..1", "-j1", f"--out={tmp_path / 'out'}"])
+    assert "not passed: one; two in 1 run" in "".join(capsys.readouterr())
