@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from simswarm.docker.flags import UsageError
     from simswarm.files.problems import ScenarioErrors
     from simswarm.runner.bootstrap import FormationFailed
-    from simswarm.runner.cluster import Cluster, CommandFailed, NotConverged
+    from simswarm.runner.cluster import Cluster, CommandFailed
     from simswarm.runner.results.bundle import BundleError
     from simswarm.runner.results.run import Run
+    from simswarm.runner.runner import NotConverged
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.model import Scenario
     from simswarm.swarm.base.errors import (
@@ -71,7 +72,7 @@ _LAZY_MODULES = {
     "FailedPrecondition": "simswarm.swarm.base.errors",
     "FormationFailed": "simswarm.runner.bootstrap",
     "InvalidSpec": "simswarm.swarm.base.errors",
-    "NotConverged": "simswarm.runner.cluster",
+    "NotConverged": "simswarm.runner.runner",
     "NotFound": "simswarm.swarm.base.errors",
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",

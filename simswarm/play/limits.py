@@ -46,7 +46,7 @@ def check_limits(playground: Playground, event: Event) -> None:
     _check_periods(event)
     _check_task_count(playground, event)
     if event.join is not None:
-        nodes = {*playground.nodes, *playground.session.joining, event.join.node}
+        nodes = {*playground.nodes, *playground.session.recorder.joining, event.join.node}
         nodes |= {waiting.join.node for waiting, _ in playground.session.waiting if waiting.join}
         if len(nodes) > MAX_NODES:
             raise _build_limit_error(f"runs at most {MAX_NODES} nodes", "reuse an existing node")

@@ -190,7 +190,9 @@ class Playground:
         """Continue from an earlier session time, and discard all later events. Files are kept."""
         async with self._replacing:
             to = min(to, self.session.now)
-            scenario = _drop_later_events(self.session.build_recorded_scenario(), to)
+            scenario = _drop_later_events(
+                self.session.recorder.build_scenario(self.session.now), to
+            )
             # The simulation holds only placeholders for the contents of secrets and configs.
             await self._replace_session(
                 scenario, to, ApiState(payloads=self.engines.state.payloads)

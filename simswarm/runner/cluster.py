@@ -5,21 +5,23 @@
     swarm.advance(until="converged")
     swarm.crash("leader")
 
-Simulated time passes only in `advance`, and in `docker` for as long as the command takes. Actions
-are executed and traced in the same way as a scenario's events. Users' own processes run in `env`.
+Simulated time passes only in `advance`, and in `docker` for as long as the command takes. Every
+action and command is injected as a scenario event, so `scenario` can return a file that replays the
+run. Users' own processes run in `env`.
 
 Invariants:
     I1. The same calls with the same seed give the same digest.
+    I2. `now` ignores the nanoseconds by which the runner separates consecutive events.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import os
 import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
-from functools import partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -28,10 +30,11 @@ from pydantic import ValidationError
 from simswarm.check.invariant import Violation
 from simswarm.docker.client import Done, FollowableCommand, parse
 from simswarm.files.problems import attribute_errors_to_call, did_you_mean
+from simswarm.files.yamltext import Document
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, build_swarm_page
 from simswarm.report.viewer.tables import render_swarm_table
-from simswarm.runner.client import StreamingCommand, build_docker_request
+from simswarm.runner.client import StreamingCommand
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.results.result import (
     Json,
@@ -41,18 +44,19 @@ from simswarm.runner.results.result import (
     serialize_services,
     serialize_state,
 )
-from simswarm.runner.results.run import Trace, warn_of_private_files
-from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
+from simswarm.runner.results.run import Run, Trace, warn_of_private_files
+from simswarm.runner.runner import NotConverged, ScenarioRunner, play, require_end_within_limit
 from simswarm.runner.state.targets import Resolver, find_named_nodes, find_selectors
+from simswarm.runner.verdict.premises import format_event_name
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.lint import format_unused_image_warnings
-from simswarm.scenario.loading.load import load_interactive_scenario
+from simswarm.scenario.loading.load import load_interactive_scenario, load_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
-from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.entropy import Entropy, parse_seed
-from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
+from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, parse_duration_argument
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import Task
@@ -60,6 +64,10 @@ from simswarm.worlds.sim.machine.engine import Fate
 
 COMMAND_LIMIT: Duration = 120 * SECOND
 Lose = Literal["nothing", "unsynced", "disk"]
+_REPEATED_CRASH = (
+    "nothing crashed because every target was down already; `random(…)` also picks nodes that are "
+    "down, so crash different nodes in one call, as in `random(3, managers)`, or name them"
+)
 
 
 class CommandFailed(SimswarmError):
@@ -83,18 +91,13 @@ class CommandFailed(SimswarmError):
         return self.message
 
 
-class NotConverged(SimswarmError):
-    """The swarm did not converge in time."""
-
-    code = "deadline exceeded"
-
-
 class Cluster:
     """A simulated swarm that is controlled from Python, for tests and notebooks.
 
     The constructor forms the swarm: at time 0, every node has joined and is ready, and `m1` is the
     leader. Simulated time passes only in `advance`, in `env.run`, and while a method such as
     `docker` waits for a command. The same calls with the same seed always give the same results.
+    Actions and commands are recorded, and `scenario` returns them as a file for `simswarm run`.
 
     Methods that take a `target` accept a node name (`"w1"`), a selector (`"leader"`, `"followers"`,
     `"managers"`, `"workers"`, `"all"`, `"minority"`, `"majority"`, `"zone=a"`, `"running(web)"`,
@@ -145,13 +148,14 @@ class Cluster:
         seed: int = 1,
         *,
         network: str = "lan",
-        stack: str | Mapping[str, Any] | None = None,
+        stack: str | Path | Mapping[str, Any] | None = None,
         env: Mapping[str, Any] | None = None,
         images: Mapping[str, Any] | None = None,
         begin: Literal["converged"] | None = None,
         **cluster: Any,
     ) -> None:
-        seed = parse_seed(seed)
+        self.seed = parse_seed(seed)
+        """The seed of all random choices."""
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         if cluster.get("names") is not None and (managers, workers) == (3, 3):
             # The default counts would conflict with the names.
@@ -160,7 +164,7 @@ class Cluster:
         # Set each argument by itself too, so that an error quotes only the wrong argument.
         settings |= {f"cluster.{name}": value for name, value in cluster_settings.items()}
         if stack is not None:
-            settings["stack"] = stack
+            settings["stack"] = str(stack) if isinstance(stack, Path) else stack
         if env is not None:
             settings["env"] = env
         if images is not None:
@@ -170,14 +174,17 @@ class Cluster:
         with attribute_errors_to_call("Cluster()"):
             scenario = load_interactive_scenario("simswarm: 1\nname: cluster\n", settings)
         _warn_of_misspelt_images(scenario)
-        self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
+        self._runner = ScenarioRunner(scenario, seed=self.seed, shares_objects=self._shares_objects)
         self._runner.form()
         if self._runner.begin_failure:
             raise NotConverged(self._runner.begin_failure)
-        self._action_count = 0
-        self._log = self._runner.simulation.view.event_log
+        self._stack_path = Path(stack) if isinstance(stack, str | Path) else None
+        self._log = self._runner.state.event_log
         self._reported_actions: set[int] = set()
-        """The numbers of the actions whose failure the caller has received as `CommandFailed`."""
+        """The indexes of the failed events whose result the caller has received."""
+        self._has_followed = False
+        self._time: Instant = 0
+        """The value of `now` in nanoseconds (I2)."""
         self._files = NamedFiles(Path())
         self._env = SwarmEnvironment(self._advance_simulation_to, self._send_command_line)
 
@@ -204,7 +211,7 @@ class Cluster:
     @property
     def now(self) -> float:
         """The simulated time, in seconds since time 0."""
-        return self._runner.end / 1e9
+        return self._time / 1e9
 
     @property
     def env(self) -> SwarmEnvironment:
@@ -250,7 +257,7 @@ class Cluster:
             if isinstance(until, str) and until.isalpha():
                 raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
             if span is not None:
-                self._advance_to(self._runner.end + parse_duration_argument(span))
+                self._advance_to(self._time + parse_duration_argument(span))
             else:
                 self._advance_to(parse_duration_argument(until or 0))
         self._raise_if_action_failed()
@@ -270,20 +277,15 @@ class Cluster:
         self._env.advance_to(to)
 
     def _advance_simulation_to(self, to: Instant) -> None:
+        self._time = max(self._time, to)
         if to > self._runner.end:
             self._runner.advance(to)
 
     def _wait_until_converged(self, limit: Duration) -> None:
-        convergence, end = self._runner.simulation.convergence, self._runner.end + limit
-        self._advance_to(self._runner.end + STEP)  # let the last action take effect first
-        patches = self._runner.simulation.actions.patches
-        while patches.under_way or not convergence.is_stable(self._runner.end):
-            if self._runner.end >= end:
-                why = "a patch is still in progress" if patches.under_way else ""
-                raise NotConverged(f"not converged: {why or convergence.explain_unconverged()}")
-            confirmed = convergence.get_confirmation_time()
-            remaining = SECOND if confirmed is None else confirmed - self._runner.end
-            self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
+        deadline = self._time + limit
+        self._advance_to(self._time + STEP)  # let the last action take effect first
+        for time in self._runner.wait_until_converged(deadline, STEP):
+            self._advance_to(time)
 
     # ── docker commands ──────────────────────────────────────────────────────────────────────
 
@@ -306,12 +308,16 @@ class Cluster:
             ScenarioErrors: A stack file on the command line is invalid.
         """
         self._env.require_outside_process("docker(…)", "use `yield swarm.env.docker(…)`")
-        return self._run_docker(
-            parse_docker_action(line, stdin, self._runner.scenario, self._files)
-        )
+        poll = self._send_command_line(line, stdin)
+        while (output := poll()) is None:
+            self._advance_to(self._time + STEP)
+        self._raise_if_action_failed()
+        return output
 
     def follow(self, line: str) -> StreamingCommand:
         """Start a streaming docker command, without advancing simulated time.
+
+        A scenario can't express such a command, so `scenario` is unavailable afterwards.
 
         Args:
             line: A `service logs --follow …` or `events` command line.
@@ -326,35 +332,22 @@ class Cluster:
         parsed = parse(line)
         if not isinstance(parsed.command, FollowableCommand):
             raise InvalidSpec(f"only service logs and events can be followed, not: {line}")
-        node = parsed.host or self._runner.simulation.view.choose_manager()
+        self._has_followed = True
+        node = parsed.host or self._view.choose_manager()
         return StreamingCommand(self._runner.world, node, parsed.command)
 
-    def _run_docker(self, action: actions.Docker) -> str:
-        poll = self._send_command(action)
-        while (output := poll()) is None:
-            self._advance_to(self._runner.end + STEP)
-        self._raise_if_action_failed()
-        return output
-
     def _send_command_line(self, line: str, stdin: str | bytes) -> Poll:
-        return self._send_command(
-            parse_docker_action(line, stdin, self._runner.scenario, self._files)
-        )
-
-    def _send_command(self, action: actions.Docker) -> Poll:
+        action = parse_docker_action(line.strip(), stdin, self._runner.scenario, self._files)
         ended: list[Done] = []
-        simulation = self._runner.simulation
-        request = build_docker_request(
-            self._runner.world, simulation.view, action, self._runner.scenario
-        )
-        request.on_done = ended.append
-        simulation.clients.ask(request)
-        limit = self._runner.end + COMMAND_LIMIT
+        event = Event.model_construct(id=None, docker=action)
+        # The caller gets the result, so no later call must report it.
+        self._reported_actions.add(self._runner.inject(event, on_response=ended.append))
+        limit = self._time + COMMAND_LIMIT
 
         def poll() -> str | None:
             if not ended:
-                if self._runner.end >= limit:
-                    raise CommandFailed(f"{request.method}: no answer")
+                if self._time >= limit:
+                    raise CommandFailed(f"{action.command.removeprefix('docker ')}: no answer")
                 return None
             if ended[0].error:
                 raise CommandFailed(ended[0].error, ended[0].output)
@@ -393,11 +386,9 @@ class Cluster:
         (verb,) = action
         instead = "use `yield swarm.env.docker('node update --availability …')`"
         self._env.require_outside_process(f"{verb}(…)", instead)
-        limit = self._runner.end + COMMAND_LIMIT
-        self.act(**action)
-        number = self._action_count
-        while self._log.is_running(number) and self._runner.end < limit:
-            self._advance_to(self._runner.end + STEP)
+        limit, number = self._time + COMMAND_LIMIT, self._inject_action(action)
+        while self._log.is_running(number) and self._time < limit:
+            self._advance_to(self._time + STEP)
         for command in self._log.list_commands(number):
             if command.error:
                 self._reported_actions.add(number)
@@ -507,6 +498,9 @@ class Cluster:
                 zone, a label or `running(…)` matches no node, or if the target container isn't
                 running.
         """
+        self._inject_action(action)
+
+    def _inject_action(self, action: Mapping[str, Any]) -> int:
         for trigger in TRIGGERS:
             if trigger in action:
                 raise InvalidSpec(
@@ -523,11 +517,7 @@ class Cluster:
                 message += f" ({hint})"
             raise InvalidSpec(message) from None
         self._validate_target_names(event)
-        self._action_count += 1
-        executor = self._runner.simulation.actions
-        done = executor.perform(self._action_count, event)
-        if event.undo_after is not None:
-            self._runner.world.env.call_in(event.undo_after, partial(executor.undo, event), done)
+        return self._runner.inject(event)
 
     def _validate_target_names(self, event: Event) -> None:
         nodes = self._view.nodes
@@ -544,6 +534,83 @@ class Cluster:
         if fault is not None and not event.may_fail and not executor.find_container(fault):
             service, place = fault.target.service, fault.target.node or fault.target.slot
             raise NotFound(f"the container {service}.{place} is not running")
+
+    def find_ineffective_actions(self) -> dict[str, str]:
+        """Return name → reason for each action that hasn't taken effect, although it must.
+
+        Actions with `may_fail=True` are left out, and so are those that raised `CommandFailed`.
+        """
+        # A scenario reports such a crash in a note, but a test has no notes.
+        failures = {
+            firing.number: (firing.event, _REPEATED_CRASH)
+            for firing in self._log.find_repeated_crashes()
+        }
+        # A test may end right after it has injected a fault, and check the effect itself.
+        for failure in self._log.find_failures(self._runner.end + 1):
+            failures[failure.number] = (failure.event, failure.reason)
+        return {
+            format_event_name(event, number): reason
+            for number, (event, reason) in sorted(failures.items())
+            if not event.may_fail and number not in self._reported_actions
+        }
+
+    # ── the recording ────────────────────────────────────────────────────────────────────────
+
+    @property
+    def events(self) -> list[dict[str, Any]]:
+        """The actions and commands so far, as the events of a scenario."""
+        return list(Document(self._runner.recording(), "recording").data.get("events", ()))
+
+    def scenario(
+        self,
+        name: str = "recorded",
+        *,
+        title: str = "",
+        expect: list[dict[str, Any]] | None = None,
+        beside: Path | None = None,
+    ) -> str:
+        """Return the YAML source of a scenario that reproduces the run so far.
+
+        Args:
+            name: The scenario's name.
+            title: The scenario's title.
+            expect: Expectations to include, in scenario syntax.
+            beside: The directory in which the scenario will be saved. The stack file's path is
+                written relative to it. The default is the working directory.
+
+        Raises:
+            Unsupported: `follow` has been called.
+        """
+        if self._has_followed:
+            hint = "call docker('service logs …') repeatedly instead"
+            raise Unsupported("a scenario can't replay the streaming command of follow()", hint)
+        stack = self._stack_path and os.path.relpath(self._stack_path, beside or Path())
+        keys = {"name": name, "title": title, "stack": stack, "expect": expect}
+        overrides = {key: value for key, value in keys.items() if value}
+        comments = (f"# warning: {warning!r}\n" for warning in self.file_warnings)
+        # Without a digest, the file remains a valid test when the stack or the model changes.
+        return "".join(comments) + self._runner.recording(overrides, has_digest=False)
+
+    def scenario_text(self, name: str, folder: Path) -> str:
+        """Return the YAML source of the scenario to save when a test fails.
+
+        Args:
+            name: The scenario's name.
+            folder: The directory in which the scenario will be saved.
+        """
+        return self.scenario(name, beside=folder)
+
+    def replay(self, text: str) -> tuple[Run, bool]:
+        """Run a recorded scenario, and compare its execution with this swarm's.
+
+        Args:
+            text: The scenario's YAML source, as returned by `scenario`.
+
+        Returns:
+            The finished run, and a boolean that is True if its digest equals this swarm's digest.
+        """
+        replayed = play(load_scenario(text), views=True, shares_objects=self._shares_objects)
+        return replayed, replayed.digest == self.digest
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
 
@@ -639,7 +706,7 @@ class Cluster:
         """The invariant violations so far, as pairs of the invariant's name and the violation."""
         return [
             (invariant.name, violation)
-            for invariant in self._runner.simulation.monitor.invariants
+            for invariant in self._runner.invariants
             for violation in invariant.violations
         ]
 
@@ -655,8 +722,8 @@ class Cluster:
 
     @property
     def _view(self) -> Any:
-        self._runner.simulation.view.now = self._runner.end
-        return self._runner.simulation.view
+        self._runner.state.now = self._runner.end
+        return self._runner.state
 
 
 def _warn_of_misspelt_images(scenario: Scenario) -> None:

@@ -135,13 +135,14 @@ class EventExecutor:
         """Execute an event's action, and return the information needed to undo it."""
         if key := event.raft_only_key:
             raise InvalidSpec(f"'{key}' is supported only in a Raft-only hunt, not in a full swarm")
-        count = self._firings[number] = self._firings.get(number, 0) + 1
+        count = self._firings.get(number, 0) + 1
         occurrence = None if event.id is None else format_occurrence_id(event.id, count)
-        self._firing = Firing(number, event, occurrence)
+        self._firing = Firing(number, count, event, occurrence)
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
             self.fault_times.append(self._world.t)
         done = self._dispatch_action(event, event.action)
+        self._firings[number] = count  # Only now: the number of a refused event is used again.
         self._instant_faults.check_after(event, self._world.t)
         # A crash has an effect even if the node is restarted at once.
         if event.undo_after == 0 and event.crash is None and not self._firing.missed:
@@ -235,8 +236,7 @@ class EventExecutor:
         return [] if nodes else [f"{event.verb}: the target matches no node"]
 
     def _resolve_nodes(self, targets: Sequence[Target], field: str) -> tuple[str, ...]:
-        number = self._firing.number
-        count = self._firings[number]
+        number, count = self._firing.number, self._firing.count
         # every firing of an event draws its own random targets
         suffix = f"/{count}" if count > 1 else ""
         stream = self._entropy.fork(f"targets/{number}/{field}{suffix}")
@@ -448,7 +448,7 @@ class EventExecutor:
                 return UndoAction()
         self._record_firing(event, (action.node,), text)
         number = self._firing.number
-        entropy = self._entropy.fork(f"request/{number}/{self._firings[number]}")
+        entropy = self._entropy.fork(f"request/{number}/{self._firing.count}")
         self._requests.send(action, entropy, partial(self._notify_listener, number))
         return UndoAction()
 

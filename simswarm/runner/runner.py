@@ -22,9 +22,9 @@ Scenarios are loaded in `scenario/loading/`. Runs are saved in `results/`, and d
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Sequence
-from functools import partial
-from typing import Self
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cached_property, partial
+from typing import Any, Self
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
@@ -42,6 +42,7 @@ from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
 from simswarm.runner.images import build_digest_lookup
+from simswarm.runner.recording import EventRecorder
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
@@ -59,6 +60,7 @@ from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.simulation import Observer, Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.readiness import describe_missed_join
+from simswarm.runner.state.view import ClusterView
 from simswarm.runner.verdict.assumptions import (
     Usage,
     collect_assumptions,
@@ -86,9 +88,9 @@ from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.inference import infer_applications
-from simswarm.scenario.model import Scenario
+from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
@@ -124,6 +126,12 @@ Progress = Callable[[Instant, Instant], None]
 
 class WorkLimitExceeded(ScenarioError):
     """A run was stopped before its result was known."""
+
+
+class NotConverged(SimswarmError):
+    """The swarm did not converge in time."""
+
+    code = "deadline exceeded"
 
 
 def require_supported_scenario(scenario: Scenario, planted: str | None = None) -> None:
@@ -186,7 +194,10 @@ def _needs_gossip(scenario: Scenario) -> bool:
 
 
 class ScenarioRunner:
-    """Runs one scenario. Call `form`, then `play` or `advance`, and finally `finish`."""
+    """Runs one scenario. Call `form`, then `play` or `advance`, and finally `finish`.
+
+    Between calls of `advance`, read the swarm through `state`, and change it only with `inject`.
+    """
 
     def __init__(
         self,
@@ -616,6 +627,102 @@ class ScenarioRunner:
     def _build_failed_result(self, kind: str, message: str) -> ExpectationResult:
         """Return a failed result for an implicit expectation, such as a successful deploy."""
         return ExpectationResult(kind, kind, "fail", self.end, None, None, message, 0)
+
+    # ── acting on the running swarm ──────────────────────────────────────────────────────────
+
+    @property
+    def state(self) -> ClusterView:
+        """The current state of the swarm, and of its events."""
+        return self.simulation.view
+
+    @cached_property
+    def recorder(self) -> EventRecorder:
+        """The record of the injected events."""
+        return EventRecorder(self.scenario.model_copy(update={"seed": self.seed}), self.world)
+
+    def inject(
+        self,
+        event: Event,
+        at: Instant | None = None,
+        on_response: Callable[[Any], None] | None = None,
+    ) -> int:
+        """Add an event to the running scenario, record it, and return its index.
+
+        Each event gets its own instant, at which nothing else is scheduled, so that a replay has
+        no ties to break. The clock therefore advances by at least one nanosecond.
+
+        Args:
+            event: The event. Of its triggers, only `every` applies: it first fires at its `start`,
+                or now if that time has passed. Without a `start`, it fires one period from now.
+            at: The time at which a one-time event fires; by default, now.
+            on_response: Receives the response to a `docker`, `call` or `request` event.
+
+        Raises:
+            InvalidSpec: The swarm doesn't support the event. It is not recorded.
+        """
+        self._advance_to_free_instant()
+        now = self.world.t
+        timed: dict[str, object]
+        if event.every is not None:
+            start = event.every.start
+            start = now + event.every.typical_period if start is None else max(now, start)
+            timed = {"every": event.every.model_copy(update={"start": start})}
+        else:
+            timed = {"at": max(now, at or 0), "after": None, "when": None}
+        events = [event.model_copy(update=timed)]
+        if timed.get("at") != now:  # The note makes a replay schedule the event at this moment too.
+            note = {"at": f"{now}ns", "note": f"{event.verb} is planned"}
+            events.insert(0, Event.model_validate(note))
+        number = self.recorder.event_count + len(events) - 1
+        if on_response is not None:
+            self.simulation.actions.listeners[number] = on_response
+        self.simulation.inject(dict(enumerate(events, self.recorder.event_count)))
+        for injected in events:
+            self.recorder.add(injected)
+        self.advance(now)
+        return number
+
+    def _advance_to_free_instant(self) -> None:
+        """Run until the world stands just after `end`, at an instant when nothing is due."""
+        world = self.world
+        while world.t <= self.end or world.env.next_due() <= world.now:
+            self.advance(world.t)
+
+    def wait_until_converged(self, deadline: Instant, step: Duration) -> Iterator[Instant]:
+        """Yield the times to which the caller must advance the clock until the swarm has converged.
+
+        Args:
+            deadline: The time at which to give up.
+            step: The shortest interval between two checks, in nanoseconds. The longest is 1 s.
+
+        Raises:
+            NotConverged: The deadline has passed.
+        """
+        convergence, patches = self.simulation.convergence, self.simulation.actions.patches
+        while patches.under_way or not convergence.is_stable(self.end):
+            if self.end >= deadline:
+                why = "a patch is still in progress" if patches.under_way else ""
+                raise NotConverged(f"not converged: {why or convergence.explain_unconverged()}")
+            confirmed = convergence.get_confirmation_time()
+            remaining = SECOND if confirmed is None else confirmed - self.end
+            yield min(deadline, self.end + max(step, min(remaining, SECOND)))
+
+    def recording(
+        self, overrides: Mapping[str, Any] | None = None, *, has_digest: bool = True
+    ) -> str:
+        """Return the run so far, with its injected events, as the text of a scenario file.
+
+        Events that have not taken effect yet are marked `may_fail`, so that the replay can pass.
+
+        Args:
+            overrides: Top-level keys to add or replace, in scenario syntax.
+            has_digest: True to let a replay with another digest fail (`x-digest`).
+        """
+        tolerated = {
+            failure.number: failure.event.model_copy(update={"may_fail": True})
+            for failure in self.simulation.find_failed_events(self.end)
+        }
+        return self.recorder.format_recording(self.end, tolerated, overrides, has_digest=has_digest)
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 

@@ -17,7 +17,7 @@ The length of the run is determined in `runner.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 from simswarm.check.gossip import GossipMonitor
@@ -196,16 +196,20 @@ class Simulation:
         self._schedule_evaluation()
         self._schedule_wakeup()
 
-    def inject(self, number: int, event: Event) -> None:
-        """Add an event to the running timeline.
+    def inject(self, events: Mapping[int, Event]) -> None:
+        """Add events to the running timeline, by their index, and fire those that are due.
 
         The run equals that of a file with this event, provided that an injected event is due now
         and nothing else is. That run can't have scheduled a later wake-up, so ours are dropped.
+
+        Raises:
+            InvalidSpec: The swarm doesn't support an event that is due.
         """
-        self.timeline.add(number, event)
+        self.view.now = self._clock()
+        self.timeline.inject(events, self.view.now)
         self._injections += 1
         self._next_wakeup = None
-        self._schedule_wakeup()
+        self._evaluate_expectations()
 
     def find_failed_events(self, end: Instant | None = None) -> list[FailedEvent]:
         """Return the events that have not taken effect so far, intended or not, in file order.

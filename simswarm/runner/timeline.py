@@ -102,11 +102,19 @@ class Timeline:
             heappush(self._queue, (self._window.start, NEMESIS_NUMBER, FIRE))
             heappush(self._queue, (self._window.end, NEMESIS_NUMBER, FIRE))
 
-    def add(self, number: int, event: Event) -> None:
-        """Add an event with an `at` or `every` trigger; `number` must be the next event index."""
-        assert isinstance(event.trigger, At | Every)
-        self._plan[number] = _PlannedEvent(number, event)
-        self._schedule_first_firing(self._plan[number], event.trigger)
+    def inject(self, events: Mapping[int, Event], now: Instant) -> None:
+        """Add events with `at` or `every` under the next indexes, and fire those that are due."""
+        for number, event in events.items():
+            assert isinstance(event.trigger, At | Every)
+            self._plan[number] = _PlannedEvent(number, event)
+            self._schedule_first_firing(self._plan[number], event.trigger)
+        try:
+            self.run_due(now)
+        finally:
+            for number, event in events.items():
+                # Forget what is over or was refused: a served swarm can get millions of events.
+                if event.at == now and not self._plan[number].undos:
+                    del self._plan[number]
 
     def _schedule_first_firing(self, planned: _PlannedEvent, trigger: At | Every) -> None:
         if isinstance(trigger, At):
@@ -115,10 +123,6 @@ class Timeline:
             self._schedule_action(trigger.start, planned, FIRE)
         else:
             self._schedule_action(self._draw_period(trigger.period, planned), planned, FIRE)
-
-    def forget(self, number: int) -> None:
-        """Discard an added event that has fired and needs no undoing, to free memory."""
-        del self._plan[number]
 
     def stop(self) -> None:
         """Cancel all future events. Active events are still reverted at their scheduled end."""

@@ -269,7 +269,9 @@ class Server:
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
         end, state = request.session.now, deepcopy(request.engines.state)
         timestamps = deepcopy(request.session.timestamps)
-        session = Session(request.session.build_recorded_scenario(), request.session.speed)
+        session = Session(
+            request.session.recorder.build_scenario(request.session.now), request.session.speed
+        )
         session.waiting, session.timestamps = list(request.session.waiting), timestamps
         self._cleanup.callback(session.close)
         while session.now < end:

@@ -1,8 +1,7 @@
-"""Run a simulation alongside real time, and record every change that clients make to it.
+"""Run a simulation alongside real time, and pass the changes of its clients to the runner.
 
 Invariants:
-    I1. Only `inject` modifies the simulation, and only through a scenario event. Each event gets
-        its own instant, at which nothing else is scheduled, so a replay has no ties to break.
+    I1. Only `inject` modifies the simulation, and only through a scenario event.
     I2. The simulation runs in the event loop, in time slices (turns) of about `TURN_SECONDS`.
         Handlers only observe it between simulation steps.
     I3. A simulation that can't keep up with its speed leaves half of the real time to clients.
@@ -23,18 +22,15 @@ from typing import Any, TypeVar
 
 from simswarm.docker.addresses import Endpoint
 from simswarm.docker.client import Done
-from simswarm.runner.results.recorded_digest import format_digest_lines
 from simswarm.runner.runner import ScenarioRunner, require_supported_scenario
 from simswarm.runner.state.variables import build_variables
-from simswarm.scenario.loading.load import load_interactive_scenario, load_locked
-from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
-from simswarm.scenario.loading.write import format_event_line, format_scenario, format_scenario_data
+from simswarm.scenario.loading.load import load_interactive_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.shipped import find_scenario
 from simswarm.serve.streams import POLL_SECONDS
 from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
@@ -118,16 +114,10 @@ class Session:
         self.addresses = self.runner.simulation.view.addresses
         assert isinstance(self.world.trace, TraceStore)
         self.world.trace.blocks_in_memory = 0  # a session may last for days
-        events = self.runner.scenario.events
-        self.event_ids = [event.id for event in events if event.id is not None]
+        self.recorder = self.runner.recorder
+        self.recorder.spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
         self.waiting: list[tuple[Event, bool]] = []
         """The pending `after` and `when` events, each with the previous value of its trigger."""
-        self._event_count = len(events)
-        self._used_variables: set[str] = set()
-        self.joining = {event.join.node for event in events if event.join is not None}
-        """The names of the nodes that have a past or scheduled `join` event."""
-        self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
-        self._spool.writelines(f"- {format_event_line(event)}\n" for event in events)
         self._anchor = (time.monotonic(), 0)
         """A real time and the corresponding simulated time, used to pace the simulation."""
         self.timestamps = Timestamps(self.wall)
@@ -144,7 +134,7 @@ class Session:
 
     def close(self) -> None:
         """Delete the temporary file of the recording."""
-        self._spool.close()
+        self.recorder.spool.close()
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
@@ -236,6 +226,10 @@ class Session:
 
     def _advance_simulation(self, to: Instant) -> None:
         self.runner.advance(to)
+        self._on_time_passed()
+
+    def _on_time_passed(self) -> None:
+        to = self.now
         self.timestamps.record_progress(self.wall)
         if to >= self._next_watch:
             self._next_watch = to + WATCH_PERIOD
@@ -315,38 +309,16 @@ class Session:
 
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
-    @property
-    def event_count(self) -> int:
-        """The number of recorded events, which is also the index of the next event."""
-        return self._event_count
-
-    def inject(self, event: Event, at: Instant | None = None) -> None:
-        """Inject a scenario event into the running simulation, immediately or at the time `at`.
-
-        A periodic event first fires at its `start`, or immediately if that time has passed. Without
-        a `start`, it first fires one period from now.
-        """
+    def inject(
+        self,
+        event: Event,
+        at: Instant | None = None,
+        on_response: Callable[[Any], None] | None = None,
+    ) -> None:
+        """Inject a scenario event, immediately or at the time `at`; see `ScenarioRunner.inject`."""
         self._resume_clock()
-        while self.world.env.next_due() <= self.world.now:
-            self._advance_simulation(self.now + 1)
-        now, number = self.now + 1, self._event_count
-        timed: dict[str, object]
-        if event.every is not None:
-            start = event.every.start
-            start = now + event.every.typical_period if start is None else max(now, start)
-            timed = {"every": event.every.model_copy(update={"start": start})}
-        else:
-            timed = {"at": max(now, at or 0), "after": None, "when": None}
-        if timed.get("at") != now:
-            self._record_event(
-                Event.model_validate({"at": f"{now}ns", "note": f"{event.verb} is planned"})
-            )
-        self._record_event(event.model_copy(update=timed))
-        self._advance_simulation(now)
-        if event.call is not None:
-            self.runner.simulation.timeline.forget(number)
-        elif event.id is not None:
-            self.event_ids.append(event.id)
+        self.runner.inject(event, at, on_response)
+        self._on_time_passed()
 
     def await_trigger(self, event: Event) -> None:
         """Queue an event until its trigger (`after` or `when`) fires; only then is it recorded."""
@@ -373,14 +345,6 @@ class Session:
             self.inject(event, None if event.after is None else times.resolve_time(event.after))
         if due:
             self._fire_triggered_events()  # The fired events may trigger other pending events.
-
-    def _record_event(self, event: Event) -> None:
-        self._spool.write(f"- {format_event_line(event)}\n")
-        if event.join is not None:
-            self.joining.add(event.join.node)
-        self._used_variables |= find_used_variables((), [event])
-        self.runner.simulation.inject(self._event_count, event)
-        self._event_count += 1
 
     async def call(self, node: str, request: Value, text: str) -> Result | None:
         """Send a request to a node; return its response, or None if the node doesn't respond."""
@@ -418,81 +382,10 @@ class Session:
             self._calls -= 1
             responses.put_nowait(response)
 
-        self.runner.simulation.actions.listeners[self._event_count] = receive
         self._calls += 1
-        self.inject(event)
+        self.inject(event, on_response=receive)
         return await responses.get()
 
-    # ── results ──────────────────────────────────────────────────────────────────────────────
-
-    @property
-    def base_scenario(self) -> Scenario:
-        """The scenario being served, without the settings of nodes that aren't added yet."""
-        scenario = self.runner.scenario
-        known = self.joining | self.world.hosts.keys()
-        nodes = {name: node for name, node in scenario.cluster.nodes.items() if name in known}
-        cluster = scenario.cluster.model_copy(update={"nodes": nodes})
-        return scenario.model_copy(update={"cluster": cluster})
-
-    def build_recorded_scenario(self) -> Scenario:
-        """Return a scenario that replays the session up to now.
-
-        The original variables and node settings are kept, because later events may refer to them.
-        """
-        recorded, variables = (
-            load_locked(self._serialize_scenario({})),
-            self.runner.scenario.all_variables,
-        )
-        unused = variables.keys() - recorded.env.keys()
-        kept = {"env": variables, "cluster": self.runner.scenario.cluster}
-        return exclude_unused_variables(recorded.model_copy(update=kept), unused)
-
-    def reload_docker_action(self, action: actions.Docker) -> actions.Docker:
-        """Return a docker command as a replay of the recording would load it.
-
-        Raises:
-            ScenarioErrors: A recording with this command could not be loaded.
-        """
-        scenario = self.base_scenario.model_copy(update={"env": self.runner.scenario.all_variables})
-        data = scenario.model_dump(
-            include={"simswarm", "name", "cluster", "env"}, exclude_none=True, exclude_defaults=True
-        )
-        events = [Event.model_validate({"at": "0s", "join": name}) for name in sorted(self.joining)]
-        events.append(Event.model_construct(at=0, docker=action))
-        lines = "".join(f"- {format_event_line(event)}\n" for event in events)
-        text = f"{format_scenario_data({'cluster': {}} | data)}events:\n{lines}"
-        loaded = load_locked(text).events[-1].docker
-        assert loaded is not None
-        return loaded
-
     def recording(self) -> str:
-        """Return the session so far as the text of a scenario file.
-
-        Events that have not taken effect yet are marked `may_fail`, so that the replay can pass.
-        """
-        failures = self.runner.simulation.find_failed_events(self.now)
-        return self._serialize_scenario(
-            {
-                failure.number: failure.event.model_copy(update={"may_fail": True})
-                for failure in failures
-            }
-        )
-
-    def _serialize_scenario(self, replacements: Mapping[int, Event]) -> str:
-        scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
-        if scenario.x_inference_limit is None:
-            # A replay must not infer calls or proxies from injected events: the session didn't.
-            limit = len(self.runner.scenario.events)
-            scenario = scenario.model_copy(update={"x_inference_limit": limit})
-        unused = scenario.origin.unused_variables.keys() - self._used_variables
-        scenario = exclude_unused_variables(scenario, unused)
-        head = format_scenario(scenario, "A recorded session. Replay it with `simswarm run`.")
-        self._spool.seek(0)
-        events = "".join(
-            f"- {format_event_line(replacements[number])}\n" if number in replacements else line
-            for number, line in enumerate(self._spool)
-        )
-        return (
-            f"{head}until: {format_duration(self.now)}\n{format_digest_lines(self.world.digest)}"
-            + (f"events:\n{events}" if events else "")
-        )
+        """Return the session so far as the text of a scenario file."""
+        return self.runner.recording()

@@ -4,9 +4,9 @@
 
 Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 
-Reading order: `plugin` (the fixtures), `recorded` (a swarm that a test controls, saved as a
-scenario), `failures` (the report of a failed test), `drawn_faults`, `strategies`, `raft_examples`
-and `machine` (hypothesis). `docker_swarm` is a swarm behind the Engine API.
+Reading order: `plugin` (the fixtures), `cluster` (a swarm that a test controls), `failures` (the
+report of a failed test), `drawn_faults`, `strategies`, `raft_examples` and `machine` (hypothesis).
+`docker_swarm` is a swarm behind the Engine API.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from simswarm.testing.machine import SwarmMachine as SwarmMachine
     from simswarm.testing.profile import SETTINGS as SETTINGS
     from simswarm.testing.raft_examples import raft_runs as raft_runs
-    from simswarm.testing.recorded import RecordedCluster as RecordedCluster
     from simswarm.testing.strategies import scenarios as scenarios
     from simswarm.testing.strategies import simulate as simulate
 
@@ -28,7 +27,6 @@ _MODULES = {
     "DockerSwarm": "simswarm.testing.docker_swarm",
     "SimulationControlError": "simswarm.testing.docker_swarm",
     "ToolRequest": "simswarm.serve.api_faults",
-    "RecordedCluster": "simswarm.testing.recorded",
     "SwarmMachine": "simswarm.testing.machine",
     "faults": "simswarm.testing.drawn_faults",
     "raft_runs": "simswarm.testing.raft_examples",

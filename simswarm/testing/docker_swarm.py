@@ -209,11 +209,11 @@ class DockerSwarm:
             SimulationControlError: The event is invalid or fails, or an earlier event has failed.
         """
         self._raise_new_failures()
-        first = self._session.event_count
+        first = self._session.recorder.event_count
         try:
             return list(self._send_control_request("POST", "inject", event)["warnings"])
         except SimulationControlError:
-            self._reported_events.update(range(first, self._session.event_count))
+            self._reported_events.update(range(first, self._session.recorder.event_count))
             raise
 
     def set_speed(self, speed: float | str) -> None:
@@ -351,7 +351,7 @@ class DockerSwarm:
             run = self._replay_session()
             # A test may end right after it has injected a fault, and check the effect itself.
             failed = {failure.number for failure in runner.simulation.find_failed_events()}
-            injected = range(len(runner.scenario.events), self._session.event_count)
+            injected = range(len(runner.scenario.events), self._session.recorder.event_count)
             unmet = [
                 premise
                 for premise in run.unmet_premises
@@ -372,7 +372,7 @@ class DockerSwarm:
 
     def _replay_session(self) -> Run:
         """Replay the session in a separate run, to evaluate expectations without ending it."""
-        scenario = self._session.build_recorded_scenario()
+        scenario = self._session.recorder.build_scenario(self._session.now)
         if self._replay is None or self._replay[0] != scenario:
             self._replay = scenario, play(scenario, digest=False, shares_objects=False)
         return self._replay[1]

@@ -93,12 +93,12 @@ def _get_runs_of_latest_example() -> list[_RegisteredRun]:
 
 def _find_ineffective_actions(runs: Iterable[_RegisteredRun]) -> dict[str, str]:
     """Return name → reason for the ineffective actions of the swarms that the test controls."""
-    from simswarm.testing.recorded import RecordedCluster
+    from simswarm.runner.cluster import Cluster
 
     found: dict[str, str] = {}
     for run in runs:
         swarm = getattr(run.source, "swarm", run.source)  # A `SwarmMachine` registers itself.
-        if isinstance(swarm, RecordedCluster):
+        if isinstance(swarm, Cluster):
             found |= swarm.find_ineffective_actions()
     return found
 

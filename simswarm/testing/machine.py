@@ -35,13 +35,13 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from simswarm.files.problems import attribute_errors_to_call
-from simswarm.runner.cluster import NotConverged
+from simswarm.runner.runner import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, format_duration
 from simswarm.swarm.model.objects import TaskState
 from simswarm.swarm.model.specs import Replicated
+from simswarm.testing.cluster import ClusterUnderTest
 from simswarm.testing.failures import CheckFailed, save_if_test_fails
-from simswarm.testing.recorded import RecordedCluster
 from simswarm.testing.workload import IMAGES, build_restore_command
 
 SERVICES = ("web", "api")
@@ -82,7 +82,7 @@ class SwarmMachine(RuleBasedStateMachine):
     settle: ClassVar[str] = "10m"
     """The time in which the swarm must converge after all faults are undone."""
 
-    swarm: RecordedCluster
+    swarm: ClusterUnderTest
     """The simulated swarm, created by `form`."""
 
     def __init_subclass__(cls) -> None:
@@ -129,7 +129,7 @@ class SwarmMachine(RuleBasedStateMachine):
                 )
         with attribute_errors_to_call(f"class {type(self).__name__}"):
             settings = own | self.settings_of_cluster
-            self.swarm = RecordedCluster(self.managers, self.workers, seed, **settings)
+            self.swarm = ClusterUnderTest(self.managers, self.workers, seed, **settings)
         save_if_test_fails(self)
         if self.stack is not None:
             self._require_convergence("of deploying the stack")

@@ -30,9 +30,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from simswarm.runner.cluster import Cluster
     from simswarm.testing.docker_swarm import DockerSwarm
     from simswarm.testing.items import ScenarioFile
-    from simswarm.testing.recorded import RecordedCluster
 
 SUFFIX = ".swarm.yaml"
 SECTION = "simswarm"
@@ -175,17 +175,17 @@ def simswarm_seed(request: pytest.FixtureRequest) -> int:
 
 
 @pytest.fixture(scope="session")
-def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
+def new_swarm(pytestconfig: pytest.Config) -> Callable[..., Cluster]:
     """A factory for swarms, called like `simswarm.Cluster`: `new_swarm(managers=5, seed=3)`.
 
     Omitted arguments are taken from the test's `simswarm` marker.
     """
     forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
-    def make(*args: Any, **overrides: Any) -> RecordedCluster:
+    def make(*args: Any, **overrides: Any) -> Cluster:
         from simswarm.testing.arguments import reject_mutant_argument
+        from simswarm.testing.cluster import ClusterUnderTest
         from simswarm.testing.failures import save_if_test_fails
-        from simswarm.testing.recorded import RecordedCluster
 
         reject_mutant_argument(overrides, "new_swarm()")
         test = pytestconfig.stash[_TEST]
@@ -199,7 +199,7 @@ def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
         }
         if forced_seed is not None:
             settings["seed"] = forced_seed
-        cluster = RecordedCluster(**settings)
+        cluster = ClusterUnderTest(**settings)
         save_if_test_fails(cluster)
         return cluster
 
@@ -210,8 +210,8 @@ def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
 def swarm(
     request: pytest.FixtureRequest,
     simswarm_seed: int,
-    new_swarm: Callable[..., RecordedCluster],
-) -> RecordedCluster:
+    new_swarm: Callable[..., Cluster],
+) -> Cluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
     from simswarm.files.problems import attribute_errors_to_call
     from simswarm.swarm.base.errors import ScenarioError

@@ -105,7 +105,7 @@ def test_help_and_star_imports_omit_names_whose_extra_is_missing(missing, tmp_pa
         "help(simswarm.lab); help(simswarm.testing); simswarm.testing.DockerSwarm"
     )
     done = python(code, missing, tmp_path)
-    assert "class RecordedCluster" in done.stdout
+    assert "class ToolRequest" in done.stdout
     assert "Help on package simswarm.lab" in done.stdout
     assert "simswarm.testing.DockerSwarm needs the extra" in done.stderr.splitlines()[-1]
 

@@ -8,11 +8,10 @@ import simswarm
 from simswarm.check.invariant import Invariant
 from simswarm.report.history import RunHistory
 from simswarm.report.timeline import build_event_labels
-from simswarm.runner.cluster import NotConverged
 from simswarm.runner.explain import explain_task
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle, find_first_difference
-from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.runner.runner import NotConverged, ScenarioRunner, play
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import Session

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.runner.cluster import Cluster, CommandFailed, NotConverged
+from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.runner.runner import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
 

@@ -19,7 +19,7 @@ from simswarm.swarm.wire.codec import Proposal
 from simswarm.swarm.wire.control import UpdateService
 from simswarm.swarm.wire.dispatcher import Assignments
 from simswarm.testing import simulate
-from simswarm.testing.recorded import RecordedCluster
+from simswarm.testing.cluster import ClusterUnderTest
 from simswarm.worlds.sim.object_pool import RECENT_WRITES, ObjectPool
 
 SCENARIO = """
@@ -112,7 +112,7 @@ def test_a_large_swarm_shares_tasks_and_runs_the_same():
         pytest.param(lambda: command(["run", "small.yaml", "-q", "--verify"]), False, id="verify"),
         pytest.param(lambda: run_scenario(simswarm.load_scenario("small.yaml")), False, id="hunt"),
         pytest.param(lambda: simulate("small.yaml"), False, id="simulate"),
-        pytest.param(lambda: RecordedCluster(1, 1), False, id="fixture"),
+        pytest.param(lambda: ClusterUnderTest(1, 1), False, id="fixture"),
     ],
 )
 @pytest.mark.usefixtures("every_swarm_is_large")

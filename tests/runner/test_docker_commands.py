@@ -12,7 +12,6 @@ from simswarm.docker.client import UsageError
 from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import Unsupported
-from simswarm.testing.recorded import RecordedCluster
 
 
 @pytest.fixture
@@ -102,7 +101,7 @@ def test_a_wrong_stack_file_is_refused_at_its_location(shop, tmp_path):
 
 
 def test_a_recorded_command_needs_its_files_no_more(shop, tmp_path):
-    swarm = RecordedCluster(1, 1)
+    swarm = Cluster(1, 1)
     swarm.docker("secret create one -", stdin="correct horse")
     swarm.docker("stack deploy -c shop.yml shop")
     first, second = swarm.events
@@ -122,7 +121,7 @@ def test_a_service_gets_the_variables_of_a_file(shop, tmp_path):
     assert refused(shop, f"{create} bad.env nginx") == words
     missing = "open none.env: no such file or directory"
     assert refused(shop, f"{create} none.env nginx") == missing
-    recorded = RecordedCluster(1, 1)
+    recorded = Cluster(1, 1)
     recorded.docker(f"{create} web.env nginx")
     (event,) = recorded.events
     assert "base64" in event["docker"]["payload"]
@@ -200,7 +199,7 @@ def test_any_commands_are_carried_out_or_refused(shop, lines):
 
 
 def test_a_locked_manager_gets_its_key_by_hand():
-    swarm = RecordedCluster(3, 0)
+    swarm = Cluster(3, 0)
     swarm.docker("swarm update --autolock=true")
     key = swarm.docker("swarm unlock-key -q")
     swarm.crash("m2")

@@ -7,8 +7,7 @@ import simpy
 
 from simswarm import Cluster, CommandFailed
 from simswarm.docker.client import UsageError
-from simswarm.swarm.base.errors import FailedPrecondition, Unsupported
-from simswarm.testing.recorded import RecordedCluster
+from simswarm.swarm.base.errors import FailedPrecondition
 
 CREATE = "service create --name web nginx"
 
@@ -152,6 +151,13 @@ def test_conditions_interrupts_and_resources_work(swarm):
     assert swarm.now == 5
 
 
-def test_a_recorded_swarm_refuses_processes():
-    with pytest.raises(Unsupported, match="can't run SimPy processes"):
-        RecordedCluster(1, 0).env.timeout(1)
+def test_the_actions_of_processes_are_recorded(swarm):
+    def operate(env):
+        yield env.timeout(1.5)
+        yield env.docker(CREATE)
+        swarm.crash("w1")
+
+    swarm.env.process(operate(swarm.env))
+    swarm.advance(30)
+    run, is_same = swarm.replay(swarm.scenario())
+    assert ([event.verb for event in run.scenario.events], is_same) == (["docker", "crash"], True)

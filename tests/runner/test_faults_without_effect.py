@@ -7,9 +7,9 @@ from contextlib import closing
 import pytest
 
 import simswarm
+from simswarm.runner.cluster import Cluster
 from simswarm.scenario.model import Event
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
-from simswarm.testing.recorded import RecordedCluster
 
 HEAD = """simswarm: 1
 cluster: {managers: 1, workers: 1, network: perfect}
@@ -122,7 +122,7 @@ def test_a_session_that_ends_with_a_fault_replays_and_passes():
 
 
 def test_a_recorded_cluster_that_ends_with_a_fault_replays_and_passes(tmp_path):
-    cluster = RecordedCluster(managers=1, workers=1)
+    cluster = Cluster(managers=1, workers=1)
     cluster.crash("w1")
     assert simswarm.run(cluster.scenario_text("late", tmp_path)).verdict == "pass"
 

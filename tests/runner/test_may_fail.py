@@ -13,13 +13,12 @@ from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.target import SwarmTarget, build_counterexample
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.runner import waiting
-from simswarm.runner.cluster import CommandFailed
+from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.testing import simulate
 from simswarm.testing.items import _describe_failures
-from simswarm.testing.recorded import RecordedCluster
 
 HEAD = """simswarm: 1
 cluster: {managers: 1, workers: 1, network: perfect}
@@ -143,7 +142,7 @@ def test_a_cluster_refuses_a_fault_of_a_container_that_does_not_run(target):
 
 
 def test_an_image_counts_as_used_if_a_later_command_uses_it():
-    cluster = RecordedCluster(managers=1, workers=0)
+    cluster = Cluster(managers=1, workers=0)
     cluster.act(image={"web:1": {"start": "1s"}})
     assert "may_fail" in cluster.scenario()
     cluster.docker("service create --detach --name web web:1")
@@ -234,7 +233,7 @@ def test_a_counterexample_marks_the_events_that_failed():
 
 
 def test_a_recorded_cluster_marks_the_events_that_failed():
-    swarm = RecordedCluster(1, 1)
+    swarm = Cluster(1, 1)
     with pytest.raises(CommandFailed):
         swarm.docker("service rm web")
     swarm.crash("w1")

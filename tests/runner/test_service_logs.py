@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
-from simswarm.testing.recorded import RecordedCluster
+from simswarm.testing.cluster import ClusterUnderTest
 
 INCOMPLETE = (
     "error from daemon in stream: Error grabbing logs: rpc error: code = Unknown desc = warning: "
@@ -179,4 +179,4 @@ def test_following_is_refused_where_nothing_could_end_it(shop):
     with pytest.raises(InvalidSpec, match="only service logs"):
         shop.follow("service ls")
     with pytest.raises(Unsupported, match="doesn't support streaming output"):
-        RecordedCluster(1, 0).follow("service logs web")
+        ClusterUnderTest(1, 0).follow("service logs web")

@@ -10,13 +10,13 @@ import pytest
 import simswarm
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run
+from simswarm.runner.cluster import Cluster
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import PrivateFileWarning
-from simswarm.testing.recorded import RecordedCluster
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_commands_warn_once(scenario, capsys, words):
 
 def test_python_warns_when_a_bundle_or_page_is_made(scenario):
     scenario.write_text(HEAD + "stack: ../prod.yml")
-    done, swarm = simswarm.run(scenario), RecordedCluster(1, 0)
+    done, swarm = simswarm.run(scenario), Cluster(1, 0)
     swarm.docker("stack deploy -c ../prod.yml shop")
     for make in (done.save, done.view, swarm.view):
         with pytest.warns(PrivateFileWarning, match=r"\.\./prod\.yml"):

@@ -4,9 +4,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simswarm.runner.cluster import CommandFailed
+from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.testing.recorded import RecordedCluster
 
 pytest_plugins = ["pytester"]
 
@@ -24,7 +23,7 @@ pytest_plugins = ["pytester"]
 )
 @pytest.mark.parametrize("may_fail", [False, True])
 def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason, may_fail):
-    swarm = RecordedCluster(1, 1)
+    swarm = Cluster(1, 1)
     swarm.crash("w1")
     swarm.act(**action, may_fail=may_fail)
     messages = swarm.find_ineffective_actions().values()
@@ -33,7 +32,7 @@ def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason,
 
 @pytest.mark.parametrize(("seconds", "count"), [(0, 1), (0.01, 0)])
 def test_a_fault_that_is_undone_before_time_passes_is_reported(seconds, count):
-    swarm = RecordedCluster(1, 1)
+    swarm = Cluster(1, 1)
     swarm.pause("w1")
     if seconds:
         swarm.advance(seconds)
@@ -46,7 +45,7 @@ def test_a_fault_that_is_undone_before_time_passes_is_reported(seconds, count):
 
 
 def test_caught_failures_needless_repairs_and_a_final_fault_are_not_reported():
-    swarm = RecordedCluster(1, 1)
+    swarm = Cluster(1, 1)
     with pytest.raises(CommandFailed):
         swarm.docker("service rm missing")
     swarm.act(demote="m1")

@@ -10,13 +10,13 @@ from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 
 import simswarm
 from simswarm.hunt.mutants import planted
-from simswarm.runner.cluster import NotConverged
+from simswarm.runner.runner import NotConverged
 from simswarm.swarm.manager.orchestrator import replicated
 from simswarm.swarm.raft import quorum
 from simswarm.testing import SwarmMachine
+from simswarm.testing.cluster import ClusterUnderTest
 from simswarm.testing.failures import get_runs
 from simswarm.testing.machine import CONTINUE_FLAGS
-from simswarm.testing.recorded import RecordedCluster
 
 QUICK = settings(
     max_examples=40,
@@ -66,7 +66,7 @@ def test_a_correct_swarm_passes_long_runs():
 
 def test_a_forced_update_replaces_tasks_that_swarm_forgets():
     machine = Tiny()
-    machine.swarm = RecordedCluster(machine.managers, machine.workers, seed=0)
+    machine.swarm = ClusterUnderTest(machine.managers, machine.workers, seed=0)
     machine.do(drain=machine.nodes)
     machine.do(docker=f"service create --name web --replicas 2 {CONTINUE_FLAGS} app:1")
     machine.advance("5s")
@@ -108,7 +108,7 @@ def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
 def test_a_violation_is_reported_before_the_lack_of_convergence_that_it_causes():
     with planted("E22"):
         machine = Small()
-        machine.swarm = RecordedCluster(machine.managers, machine.workers, seed=0)
+        machine.swarm = ClusterUnderTest(machine.managers, machine.workers, seed=0)
         machine.do(partition=[["m2"]])
         machine.do(docker="service create --name web app:1")
         machine.advance("60s")

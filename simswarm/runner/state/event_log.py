@@ -86,6 +86,8 @@ class Firing:
 
     number: int
     """The index of the event among the scenario's events."""
+    count: int
+    """The number of times that the event has fired, including this time."""
     event: Event
     occurrence: str | None = None
     """The id of this occurrence of the event, or None if the event has no id."""

@@ -13,7 +13,7 @@ from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import MICROSECOND, Duration, Instant
 
 INSTANT: Duration = 100 * MICROSECOND
-"""The longest time that counts as one instant. Tests space consecutive actions by microseconds."""
+"""The longest time that counts as one instant. Injected events are nanoseconds apart."""
 
 
 class InstantFaults:

@@ -38,8 +38,13 @@ def format_locked_scenario(scenario: Scenario) -> str:
     return format_scenario_data(data)
 
 
-def format_scenario(scenario: Scenario, remark: str = "") -> str:
-    """Return a scenario as concise YAML without defaults, with `remark` as a header comment."""
+def format_scenario(
+    scenario: Scenario, remark: str = "", overrides: Mapping[str, Any] | None = None
+) -> str:
+    """Return a scenario as concise YAML without defaults, with `remark` as a header comment.
+
+    `overrides` are top-level keys to add or replace, in scenario syntax.
+    """
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
     if (
         "cluster" not in data
@@ -49,6 +54,7 @@ def format_scenario(scenario: Scenario, remark: str = "") -> str:
         data["cluster"] = {}  # otherwise the loader would assume the missing settings
     if scenario.events:
         data["events"] = [_to_shorthand(event) for event in scenario.events]
+    data |= overrides or {}
     return "".join(f"# {line}\n" for line in remark.splitlines()) + format_scenario_data(data)
 
 

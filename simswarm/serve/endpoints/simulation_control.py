@@ -17,6 +17,7 @@ from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.files.yamltext import Document
+from simswarm.runner.runner import NotConverged
 from simswarm.runner.simulation import depends_on_gossip
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.loading.load import load_data
@@ -92,12 +93,13 @@ async def advance_until_converged(session: Session, timeout: Duration) -> None:
     Raises:
         ApiError: The swarm has not converged within `timeout` nanoseconds of simulated time.
     """
-    convergence, end = session.runner.simulation.convergence, session.now + timeout
-    await session.advance(SECOND)
-    while not convergence.is_stable(session.now):
-        if session.now >= end:
-            raise ApiError(409, f"not converged: {convergence.explain_unconverged()}")
-        await session.advance(SECOND)
+    deadline = session.now + timeout
+    await session.advance(SECOND)  # Let the last action take effect first.
+    try:
+        for time in session.runner.wait_until_converged(deadline, SECOND):
+            await session.advance(time - session.now)
+    except NotConverged as error:
+        raise ApiError(409, error.message) from None
 
 
 async def _advance_clock(request: ApiRequest) -> Json:
@@ -155,14 +157,14 @@ def parse_event(session: Session, body: Json) -> Event:
     if body.get("id") in waiting:
         raise ApiError(400, f"the id '{body['id']}' is already used by a pending event")
     # A pending event is recorded only once it fires, so `heal` must not refer to it until then.
-    ids = session.event_ids + ([] if "heal" in body else waiting)
+    ids = session.recorder.event_ids + ([] if "heal" in body else waiting)
     earlier: list[Json] = [{"id": id, "note": "earlier"} for id in ids]
-    scenario = session.base_scenario
+    scenario = session.recorder.base_scenario
     if "when" in body:
         services = session.runner.simulation.view.committed.services.values()
         names = (facts.service.spec.name for facts in services)
         earlier += [{"docker": f"service create --name {name} app"} for name in names]
-    joining = set(session.joining)
+    joining = set(session.recorder.joining)
     if body.keys() & {"after", "when"}:  # Likewise, a pending `join` may never be recorded.
         joining.update(event.join.node for event, _ in session.waiting if event.join is not None)
     earlier += [{"join": name} for name in sorted(joining)]
@@ -235,7 +237,7 @@ async def inject_event(session: Session, event: Event) -> list[str]:
     Raises:
         ApiError: The event has had no effect, or one of its commands has failed.
     """
-    executor, first = session.runner.simulation.actions, session.event_count
+    executor, first = session.runner.simulation.actions, session.recorder.event_count
     executor.warnings.clear()
     if event.after is None and event.when is None:
         session.inject(event, event.at)
@@ -246,7 +248,10 @@ async def inject_event(session: Session, event: Event) -> list[str]:
         f"no service currently uses the image {name}"
         for name in _find_unused_images(session, event)
     ]
-    log, numbers = session.runner.simulation.view.event_log, range(first, session.event_count)
+    log, numbers = (
+        session.runner.simulation.view.event_log,
+        range(first, session.recorder.event_count),
+    )
     await session.simulate_latency(RETURN_TIME)
     while any(map(log.is_running, numbers)):
         await session.simulate_latency(RETURN_TIME)

@@ -1,4 +1,4 @@
-"""A recorded swarm can be repeated as a scenario; the texts are short and can be read back."""
+"""A `Cluster` can be repeated as a scenario; the texts are short and can be read back."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.docker.client import UsageError
 from simswarm.files.yamltext import Document
-from simswarm.runner.cluster import NotConverged
+from simswarm.runner.cluster import Cluster
+from simswarm.runner.runner import NotConverged
 from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
-from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.testing import RecordedCluster
+from simswarm.swarm.base.errors import InvalidSpec, Unsupported
 
 STACK = Path(__file__).resolve().parents[2] / "scenarios/teaching/docker-stack.yml"
 
@@ -40,7 +40,7 @@ def busy(swarm):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_the_scenario_of_a_recorded_swarm_reaches_the_same_state(seed):
-    swarm = RecordedCluster(managers=3, workers=2, seed=seed)
+    swarm = Cluster(managers=3, workers=2, seed=seed)
     busy(swarm)
     run, same = swarm.replay(swarm.scenario())
     assert same
@@ -49,7 +49,7 @@ def test_the_scenario_of_a_recorded_swarm_reaches_the_same_state(seed):
 
 
 def test_settings_and_stacks_are_in_it(tmp_path):
-    swarm = RecordedCluster(
+    swarm = Cluster(
         managers=1,
         workers=2,
         seed=3,
@@ -64,27 +64,53 @@ def test_settings_and_stacks_are_in_it(tmp_path):
     assert (
         simswarm.run(tmp_path / "steered.yaml").result["services"].keys() == swarm.services.keys()
     )
-    inline = RecordedCluster(1, 1, stack={"services": {"web": {"image": "nginx:1"}}})
+    inline = Cluster(1, 1, stack={"services": {"web": {"image": "nginx:1"}}})
     inline.advance(10)
     assert inline.replay(inline.scenario())[1]
 
 
-def test_time_passes_in_milliseconds_and_events_have_microseconds_of_their_own():
-    swarm = RecordedCluster(managers=1, workers=1)
-    swarm.advance(1.0004)
+def test_events_have_nanoseconds_of_their_own_that_the_clock_ignores():
+    swarm = Cluster(managers=1, workers=1)
+    swarm.advance(1)
     swarm.crash("w1")
     swarm.restart("w1")
-    swarm.advance(until=5)
-    assert swarm.now == 5
-    swarm.advance(0.0001)
+    assert swarm.now == 1
+    swarm.advance(4)
     swarm.crash("w1")
-    swarm.advance(1)
-    assert swarm.now == 6.001
-    assert [event["at"] for event in swarm.events] == ["1s1us", "1s2us", "5s1ms3us"]
+    assert swarm.advance(0.0001) == 5.0001
+    assert [event["at"] for event in swarm.events] == ["1s1ns", "1s2ns", "5s1ns"]
+
+
+def test_an_action_that_the_swarm_does_not_support_leaves_no_trace():
+    swarm = Cluster(managers=1, workers=5)
+    with pytest.raises(InvalidSpec, match="requires image digest pinning"):
+        swarm.act(push={"web:1": {}})
+    swarm.crash("random(2, workers)")
+    swarm.advance(30)
+    assert len(swarm.events) == 1
+    assert swarm.replay(swarm.scenario())[1]
+
+
+def test_a_swarm_that_has_streamed_output_has_no_scenario():
+    swarm = Cluster(managers=1, workers=0)
+    swarm.follow("events")
+    with pytest.raises(Unsupported, match="follow"):
+        swarm.scenario()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_initial", [False, True])
+def test_a_replay_assumes_nothing_about_the_default_cluster(is_initial):
+    placement = {"constraints": ["node.labels.disk==ssd"]}
+    stack = {"services": {"db": {"image": "db:1", "deploy": {"placement": placement}}}}
+    swarm = Cluster(stack=stack if is_initial else None)
+    swarm.docker("service create --name web --constraint node.labels.tier==web web:1")
+    swarm.advance(5)
+    assert swarm.replay(swarm.scenario())[1]
 
 
 def test_events_never_coincide_with_effects_of_others():
-    swarm = RecordedCluster(managers=3, workers=2, seed=367)
+    swarm = Cluster(managers=3, workers=2, seed=367)
     swarm.drain("w1")
     swarm.partition("m3")
     swarm.act(drain="m3")
@@ -100,7 +126,7 @@ def test_events_never_coincide_with_effects_of_others():
 
 
 def test_a_refused_action_is_not_recorded():
-    swarm = RecordedCluster(managers=1, workers=1)
+    swarm = Cluster(managers=1, workers=1)
     with pytest.raises(InvalidSpec):
         swarm.act(crash={"target": "m1", "lose": "courage"})
     with pytest.raises(UsageError):
@@ -112,11 +138,11 @@ def test_a_refused_action_is_not_recorded():
 
 
 def test_waiting_has_a_time_limit():
-    swarm = RecordedCluster(managers=1, workers=0)
+    swarm = Cluster(managers=1, workers=0)
     swarm.docker("service create --name web --constraint node.labels.disk==ssd nginx")
     with pytest.raises(NotConverged):
         swarm.advance("30s", until="converged")
-    idle = RecordedCluster(managers=3, workers=0)
+    idle = Cluster(managers=3, workers=0)
     idle.crash(["m2", "m3"])
     with pytest.raises(NotConverged):
         idle.advance("30s", until="converged")

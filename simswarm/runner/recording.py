@@ -1,0 +1,126 @@
+"""Records the events that are injected into a running swarm, and writes them as a scenario.
+
+`Cluster`, `serve` and `play` change a swarm only through `ScenarioRunner.inject`, so the scenario
+that they started from, followed by the injected events, describes the whole run.
+
+Invariants:
+    I1. A run of the recording has the same digest as the recorded swarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from io import StringIO
+from itertools import chain
+from typing import IO, Any
+
+from simswarm.runner.results.recorded_digest import format_digest_lines
+from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
+from simswarm.scenario.loading.write import format_event_line, format_scenario, format_scenario_data
+from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.swarm.base.time import Instant, format_duration
+from simswarm.worlds.sim.world import World
+
+
+class EventRecorder:
+    """The scenario that a run started from, and the events that were injected since."""
+
+    def __init__(self, scenario: Scenario, world: World) -> None:
+        self._scenario, self._world = scenario, world
+        self.spool: IO[str] = StringIO()
+        """The injected events, one per line. A long session replaces this with a file."""
+        self.event_count = len(scenario.events)
+        """The number of events, which is also the index of the next one."""
+        self.event_ids = [event.id for event in scenario.events if event.id is not None]
+        """The ids that later events can refer to."""
+        self.joining = {event.join.node for event in scenario.events if event.join is not None}
+        """The names of the nodes that have a past or scheduled `join` event."""
+        self._used_variables: set[str] = set()
+
+    def add(self, event: Event) -> None:
+        """Append an injected event."""
+        self.spool.write(_format_list_item(event))
+        self.event_count += 1
+        if event.id is not None and event.call is None:
+            self.event_ids.append(event.id)
+        if event.join is not None:
+            self.joining.add(event.join.node)
+        self._used_variables |= find_used_variables((), [event])
+
+    @property
+    def base_scenario(self) -> Scenario:
+        """The scenario of the run, without the settings of nodes that aren't added yet."""
+        scenario, known = self._scenario, self.joining | self._world.hosts.keys()
+        nodes = {name: node for name, node in scenario.cluster.nodes.items() if name in known}
+        cluster = scenario.cluster.model_copy(update={"nodes": nodes})
+        return scenario.model_copy(update={"cluster": cluster})
+
+    def format_recording(
+        self,
+        end: Instant,
+        replacements: Mapping[int, Event],
+        overrides: Mapping[str, Any] | None = None,
+        *,
+        has_digest: bool = True,
+    ) -> str:
+        """Return the text of a scenario file that replays the run.
+
+        Args:
+            end: The time at which the replay ends.
+            replacements: The events to write instead of the recorded ones, by index.
+            overrides: Top-level keys to add or replace, in scenario syntax.
+            has_digest: True to let a replay with another digest fail (`x-digest`).
+        """
+        scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
+        if scenario.x_inference_limit is None:
+            # A replay must not infer calls or proxies from injected events: this run didn't.
+            limit = len(self._scenario.events)
+            scenario = scenario.model_copy(update={"x_inference_limit": limit})
+        unused = scenario.origin.unused_variables.keys() - self._used_variables
+        scenario = exclude_unused_variables(scenario, unused)
+        remark = "A recorded session. Replay it with `simswarm run`."
+        self.spool.seek(0)
+        lines = chain(map(_format_list_item, self._scenario.events), self.spool)
+        events = "".join(
+            _format_list_item(replacements[number]) if number in replacements else line
+            for number, line in enumerate(lines)
+        )
+        return (
+            f"{format_scenario(scenario, remark, overrides)}until: {format_duration(end)}\n"
+            + (format_digest_lines(self._world.digest) if has_digest else "")
+            + (f"events:\n{events}" if events else "")
+        )
+
+    def build_scenario(self, end: Instant) -> Scenario:
+        """Return a scenario that replays the run up to the time `end`.
+
+        The original variables and node settings are kept, because later events may refer to them.
+        """
+        recorded = load_locked(self.format_recording(end, {}))
+        variables = self._scenario.all_variables
+        unused = variables.keys() - recorded.env.keys()
+        kept = {"env": variables, "cluster": self._scenario.cluster}
+        return exclude_unused_variables(recorded.model_copy(update=kept), unused)
+
+    def reload_docker_action(self, action: actions.Docker) -> actions.Docker:
+        """Return a docker command as a replay of the recording would load it.
+
+        Raises:
+            ScenarioErrors: A recording with this command could not be loaded.
+        """
+        scenario = self.base_scenario.model_copy(update={"env": self._scenario.all_variables})
+        data = scenario.model_dump(
+            include={"simswarm", "name", "cluster", "env"}, exclude_none=True, exclude_defaults=True
+        )
+        events = [Event.model_validate({"at": "0s", "join": name}) for name in sorted(self.joining)]
+        events.append(Event.model_construct(at=0, docker=action))
+        lines = "".join(map(_format_list_item, events))
+        text = f"{format_scenario_data({'cluster': {}} | data)}events:\n{lines}"
+        loaded = load_locked(text).events[-1].docker
+        assert loaded is not None
+        return loaded
+
+
+def _format_list_item(event: Event) -> str:
+    return f"- {format_event_line(event)}\n"
