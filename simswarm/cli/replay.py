@@ -143,7 +143,7 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
         )
     with plant_scenario_bug(scenario):
         runner = ScenarioRunner.replay_until(scenario, to, scenario.x_mutant)
-    view = runner.simulation.view
+    view = runner.state
     snapshot: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     snapshot |= serialize_state(view)
     if old_nodes := _serialize_old_nodes(view):

@@ -110,7 +110,7 @@ class RealTimeRunner(ScenarioRunner):
         if world.fleet is not None:
             from simswarm.live.traffic import LiveTraffic  # needs the extra `live`
 
-            view, entropy = self.simulation.view, Entropy(self.seed)
+            view, entropy = self.state, Entropy(self.seed)
             inferred, names = self.simulation.inferred, list_flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
@@ -118,7 +118,7 @@ class RealTimeRunner(ScenarioRunner):
             world.fleet.links.zones = {
                 machine.name: machine.zone for machine in scenario.cluster.machines
             }
-        Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
+        Outlooks(world, self.state, self.simulation.inferred).begin()
         world.on_host_fault = self._on_host_fault
 
     def form(self, progress: Progress | None = None) -> None:
@@ -132,10 +132,8 @@ class RealTimeRunner(ScenarioRunner):
         with add_host_fault_to_errors(self._live):
             if self._live.record.origin:  # it was up before
                 self._attach_to_running_swarm()
-                SwarmBootstrap(
-                    self.world, self.scenario.cluster, self.simulation.view.committed
-                ).run()
-                services = sorted(self.simulation.view.committed.services_by_name)
+                SwarmBootstrap(self.world, self.scenario.cluster, self.state.committed).run()
+                services = sorted(self.state.committed.services_by_name)
                 if services:
                     raise FailedPrecondition(
                         f"the live swarm '{self._live.state.name}' already has services "
@@ -169,7 +167,7 @@ class RealTimeRunner(ScenarioRunner):
 
         Faults from before t = 0 must not exempt later failures.
         """
-        origin, view = self._live.origin, self.simulation.view
+        origin, view = self._live.origin, self.state
         super()._wait_until_ready(progress)
         if not self.begin_failure:
             self._origin_moved = self._live.origin - origin
@@ -207,7 +205,7 @@ class RealTimeRunner(ScenarioRunner):
         """Describe the work left unfinished due to an unplanned machine fault, or return ""."""
         if not self._last_host_fault:
             return ""
-        missing, view = self._live.missing(), self.simulation.view
+        missing, view = self._live.missing(), self.state
         failed = [
             f"'{command.text}' failed: {command.error}"
             for command in view.event_log.find_commands_failed_during_host_fault()
@@ -230,7 +228,7 @@ class RealTimeRunner(ScenarioRunner):
         self._disturbed_until = max(self._disturbed_until, at)
         stalls = self.simulation.monitor.stalls
         stalls.until = max(stalls.until, at + self._origin_moved)
-        view = self.simulation.view
+        view = self.state
         if not view.host_fault:
             self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
         view.host_fault = view.past_host_fault = self._last_host_fault
@@ -240,7 +238,7 @@ class RealTimeRunner(ScenarioRunner):
         since = self.simulation.convergence.since
         is_cluster_ready = since is not None and not self._live.missing()
         if is_cluster_ready and self._live.t - max(since or 0, self._disturbed_until) >= SETTLED:
-            self.simulation.view.host_fault = ""
+            self.state.host_fault = ""
         else:
             self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
 
@@ -508,7 +506,7 @@ def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
     begun = time.monotonic()
     runner = create_live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
     with add_host_fault_to_errors(world):
-        SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
+        SwarmBootstrap(runner.world, cluster, runner.state.committed).run()
     world.mark_origin()
     return time.monotonic() - begun
 

@@ -158,7 +158,7 @@ class _Completer:
     def _list_names(self, kind: str) -> Iterable[str]:
         """Return the names of the existing objects of a kind, on any node."""
         playground = self._playground
-        committed = playground.session.runner.simulation.view.committed
+        committed = playground.session.runner.state.committed
         services, daemons = committed.services.values(), playground.engines.state.daemons.values()
         match kind:
             case "NODE" | "HOST:PORT":

@@ -110,7 +110,7 @@ class _TaskCounter:
     """Counts the tasks that services have now, and those that an event would give them."""
 
     def __init__(self, playground: Playground) -> None:
-        committed = playground.session.runner.simulation.view.committed
+        committed = playground.session.runner.state.committed
         self._services = [facts.service for facts in committed.services.values()]
         self._node_count = len(playground.nodes)
 

@@ -86,7 +86,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
     latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
-    node, containers = str(last.get("assigned") or ""), runner.simulation.view.truth.containers
+    node, containers = str(last.get("assigned") or ""), runner.state.truth.containers
     return Explanation(
         name=name,
         id=path.id,
@@ -146,7 +146,7 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[Tra
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
     """Return the leader's scheduling decision for a pending task, or None if there is none."""
     # A deposed leader behind a partition still considers itself the leader, so the term decides.
-    host = runner.world.hosts.get(runner.simulation.view.truth.leader)
+    host = runner.world.hosts.get(runner.state.truth.leader)
     leader = host.node.manager if host is not None and isinstance(host.node, Node) else None
     if leader is None or not leader.is_leader:
         return None

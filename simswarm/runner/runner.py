@@ -436,7 +436,7 @@ class ScenarioRunner:
             runner._form_and_deploy(None)
             runner.simulation.move_origin(origin - runner.world.origin)
             runner.advance(to)
-        runner.simulation.view.now = runner.end
+        runner.state.now = runner.end
         return runner
 
     def play(self, progress: Progress | None = None) -> None:

@@ -51,7 +51,7 @@ def find_port_conflict(engines: Engines, node: str, container: LocalContainer) -
             task_ports = engines.session.world.list_task_ports(node, other.state.config.task)
             taken += [_Binding(port.published, port.protocol) for port in task_ports]
             taken += _list_bindings(other)
-    tables = engines.session.runner.simulation.view.gossip_tables(node)
+    tables = engines.session.runner.state.gossip_tables(node)
     open_ports = () if tables is None else tables.discovery.open_ports
     ingress = [_Binding(port.published, port.protocol) for port in open_ports]
     name = container.state.config.name

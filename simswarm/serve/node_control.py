@@ -108,7 +108,7 @@ class NodeControl:
 
     def _find_leader(self) -> ControlApi | None:
         name = self._get_leader_name()
-        leader, view = self._find_running_peer(name), self.engines.session.runner.simulation.view
+        leader, view = self._find_running_peer(name), self.engines.session.runner.state
         if leader is None or leader.manager is None:
             return None
         is_reachable = name == self.name or view.can_communicate(self.name, name)

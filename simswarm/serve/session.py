@@ -111,7 +111,7 @@ class Session:
             raise FailedPrecondition(f"begin: {self.runner.begin_failure}")
         self.runner.advance(0)
         self.world, self.speed = self.runner.world, speed
-        self.addresses = self.runner.simulation.view.addresses
+        self.addresses = self.runner.state.addresses
         assert isinstance(self.world.trace, TraceStore)
         self.world.trace.blocks_in_memory = 0  # a session may last for days
         self.recorder = self.runner.recorder
@@ -326,7 +326,7 @@ class Session:
         self._fire_triggered_events()
 
     def _is_event_triggered(self, event: Event) -> bool:
-        view = self.runner.simulation.view
+        view = self.runner.state
         if event.when is not None:
             return event.when.evaluate({**build_variables(view), "time": self.now / SECOND})
         return event.after is not None and view.event_times.resolve_time(event.after) is not None
@@ -339,7 +339,7 @@ class Session:
         self.waiting = [
             (event, is_true) for event, was_true, is_true in states if was_true or not is_true
         ]
-        times = self.runner.simulation.view.event_times
+        times = self.runner.state.event_times
         due = [event for event, was_true, is_true in states if is_true and not was_true]
         for event in due:
             self.inject(event, None if event.after is None else times.resolve_time(event.after))

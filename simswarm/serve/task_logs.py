@@ -54,7 +54,7 @@ class TaskLogs:
         return task.id in self._selector.tasks or (has_log and self._selector.matches(task))
 
     def _is_node_available(self, name: str) -> bool:
-        node, view = self._engines.node(name), self._engines.session.runner.simulation.view
+        node, view = self._engines.node(name), self._engines.session.runner.state
         if node is None or node.agent is None or not node.agent.is_registered:
             return False
         return name == self._leader or view.can_communicate(name, self._leader)

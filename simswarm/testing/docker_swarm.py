@@ -297,7 +297,7 @@ class DockerSwarm:
         may_be_intended = bool(runner.scenario.expect or runner.scenario.nemesis)
         return {
             failure.number: failure.reason
-            for failure in runner.simulation.view.event_log.find_known_failures()
+            for failure in runner.state.event_log.find_known_failures()
             if failure.number not in self._reported_events and failure.event.every is None
             if not (failure.cause == "command" and may_be_intended)
         }

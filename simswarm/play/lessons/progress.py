@@ -69,7 +69,7 @@ class LessonProgress:
     def evaluate(self, condition: Condition) -> bool:
         """Return True if a condition on the cluster holds now."""
         session = self._playground.session
-        variables = build_variables(session.runner.simulation.view)
+        variables = build_variables(session.runner.state)
         return condition.evaluate({**variables, "time": session.now / SECOND})
 
     def update(self) -> None:

@@ -59,7 +59,7 @@ def list_awaited_services(
             names = [name]
         case DeployCommand(stack=prefix) if is_detached is False and action.stack is not None:
             names = [add_stack_prefix(prefix, spec.name) for spec in action.stack.services]
-    committed = invocation.playground.session.runner.simulation.view.committed
+    committed = invocation.playground.session.runner.state.committed
     services = [facts.service for facts in committed.services.values()]
     return list(dict.fromkeys(find_by_name_or_id("service", services, name).id for name in names))
 
@@ -75,7 +75,7 @@ async def wait_for_services(
     """
     playground = invocation.playground
     started, deadline = playground.session.now, invocation.compute_deadline(WAIT_LIMIT)
-    view = playground.session.runner.simulation.view
+    view = playground.session.runner.state
     is_quiet = selection.parsed.is_set("quiet")
     waiting = [_Progress(view, id) for id in service_ids]
     has_reported = False

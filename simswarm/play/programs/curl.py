@@ -158,7 +158,7 @@ async def _transfer(
     status = _get_http_status(outcome)
     has_failed = status is None or (status is not HTTPStatus.OK and "fail" in options)
     if status is not None and not has_failed:
-        body = _format_body(session.runner.simulation.view, outcome)
+        body = _format_body(session.runner.state, outcome)
         await _write_response(invocation, options, status, body)
     await _write_out(invocation, options, status, outcome.latency)
     if has_failed:

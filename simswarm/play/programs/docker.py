@@ -45,7 +45,7 @@ async def docker(invocation: Invocation) -> int:
 
 async def _dispatch(invocation: Invocation) -> int:
     if list(invocation.arguments) in (["--version"], ["-v"]):
-        client = invocation.playground.session.runner.simulation.view.versions.name
+        client = invocation.playground.session.runner.state.versions.name
         await invocation.print(f"Docker version {get_default_api(client).release}, build simswarm")
         return 0
     selection = PLAYGROUND_COMMANDS.select(invocation.arguments)

@@ -118,7 +118,7 @@ async def _inject(invocation: Invocation, body: dict[str, object]) -> None:
 
 async def _wait_until_converged(invocation: Invocation) -> None:
     session = invocation.playground.session
-    if session.runner.simulation.view.committed.cluster is None:
+    if session.runner.state.committed.cluster is None:
         raise CommandError("sim: there is no swarm to wait for; `docker swarm init` creates one")
     await advance_until_converged(session, CONVERGENCE_TIMEOUT)
     await invocation.print(f"converged at {_format_time(session.now)}")
@@ -166,7 +166,7 @@ async def _rewind(invocation: Invocation, to: Instant) -> None:
 
 def _describe_cut_links(invocation: Invocation) -> list[str]:
     """Return a line for each group of nodes that can't reach some other nodes."""
-    nodes, view = invocation.playground.nodes, invocation.playground.session.runner.simulation.view
+    nodes, view = invocation.playground.nodes, invocation.playground.session.runner.state
     groups: dict[tuple[str, ...], list[str]] = {}
     for node in nodes:
         others = (other for other in nodes if other != node)
@@ -181,11 +181,11 @@ def _describe_cut_links(invocation: Invocation) -> list[str]:
 def _describe_status(invocation: Invocation) -> list[str]:
     session = invocation.playground.session
     simulation = session.runner.simulation
-    truth = simulation.view.truth
+    truth = session.runner.state.truth
     lines = [f"time {_format_time(session.now)}, leader {truth.leader or 'none'}"]
-    if simulation.view.committed.cluster is None:
+    if session.runner.state.committed.cluster is None:
         lines.append("there is no swarm yet")
-    elif truth.leader and not simulation.view.has_working_leader():
+    elif truth.leader and not session.runner.state.has_working_leader():
         reason = "is paused" if truth.leader in truth.paused else "has lost its quorum"
         lines.append(f"{truth.leader} can't commit changes: it {reason}")
     elif reason := simulation.convergence.explain_unconverged():

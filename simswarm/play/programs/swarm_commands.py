@@ -135,7 +135,7 @@ def _join_words(words: Sequence[str]) -> str:
 
 
 def _parse_command(invocation: Invocation, line: str) -> Command:
-    versions = invocation.playground.session.runner.simulation.view.versions
+    versions = invocation.playground.session.runner.state.versions
     try:
         return parse(line, versions).command
     except UsageError as error:

@@ -37,7 +37,7 @@ _Poll: TypeAlias = Callable[[], Iterator[Result]]
 async def run_unrecorded(invocation: Invocation, command: Command, action: actions.Docker) -> Done:
     """Run a command, and return its result. `action` provides its files and variables."""
     runner = invocation.playground.session.runner
-    context = ScenarioContext(runner.world, runner.simulation.view, action, runner.scenario)
+    context = ScenarioContext(runner.world, runner.state, action, runner.scenario)
     return await _Dialogue(invocation, action.command).run(command.start(context), [])
 
 
@@ -91,7 +91,7 @@ class _Dialogue:
                 await require_daemon(self._invocation)
                 self._results.extend(self._poll())
             step = conversation.on_result(self._results.popleft())
-        versions = session.runner.simulation.view.versions
+        versions = session.runner.state.versions
         output = "" if lines else step.output  # It repeats the lines that are not printed yet.
         return replace(step, output=output, error=reword_for_versions(step.error, versions))
 

@@ -76,7 +76,7 @@ class ContainerResolver:
         # node doesn't, so the tables of a node that has joined take the place of its own.
         request = self._request
         others = () if self._container.state.config.task else request.engines.hosts
-        found = map(request.session.runner.simulation.view.gossip_tables, (request.name, *others))
+        found = map(request.session.runner.state.gossip_tables, (request.name, *others))
         return [tables for tables in found if tables and tables.is_attached_to(network_id)]
 
     def _resolve_on_network(self, network_id: str, name: str) -> list[str]:
@@ -119,7 +119,7 @@ class ContainerResolver:
             return True
         if "." not in name or name.startswith("tasks."):
             return False
-        committed = request.session.runner.simulation.view.committed
+        committed = request.session.runner.state.committed
         networks = [network.spec.name for network in committed.networks.values()]
         networks += [network["Name"] for network in get_local_networks(request)]
         if name.endswith(tuple(f".{network.lower()}" for network in networks)):

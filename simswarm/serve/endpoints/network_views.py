@@ -107,7 +107,7 @@ async def list_visible_networks(request: ApiRequest, *, to_attach: bool = False)
     if request.node.manager is not None:
         with suppress(Refusal):
             networks = list((await request.ask(ListNetworks(), NetworkList)).networks)
-    copies = request.session.runner.simulation.view.network_copies(request.name)
+    copies = request.session.runner.state.network_copies(request.name)
     by_id = {network.id: network for network in (*networks, *copies)}
     return get_local_networks(request) + swarm_networks(request, list(by_id.values()))
 

@@ -174,7 +174,7 @@ async def _occupy_subnets(request: ApiRequest, body: Json, existing: list[Json])
     subnets = [str(subnet) for subnet in _collect_subnets([body])]
     local = [item for item in existing if item["Scope"] == "local" and not item["ConfigOnly"]]
     taken = [str(subnet) for subnet in _collect_subnets(local)]
-    for copy in request.session.runner.simulation.view.network_copies(request.name):
+    for copy in request.session.runner.state.network_copies(request.name):
         taken += copy.occupied_subnets
     if has_overlap(subnets, taken):
         raise ApiError(403, format_overlap_error(request.host.engine.machine.rules))

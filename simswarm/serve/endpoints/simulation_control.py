@@ -52,10 +52,12 @@ async def _get_simulation_status(request: ApiRequest) -> Json:
         "time": session.now / SECOND,
         "speed": "max" if session.speed == MAX else session.speed,
         "digest": session.world.digest,
-        "leader": simulation.view.truth.leader or None,
+        "leader": session.runner.state.truth.leader or None,
         "converged": simulation.convergence.is_stable(session.now),
         "violations": list_violations(session),
-        "failures": [failure.reason for failure in simulation.view.event_log.find_known_failures()],
+        "failures": [
+            failure.reason for failure in session.runner.state.event_log.find_known_failures()
+        ],
     }
 
 
@@ -161,7 +163,7 @@ def parse_event(session: Session, body: Json) -> Event:
     earlier: list[Json] = [{"id": id, "note": "earlier"} for id in ids]
     scenario = session.recorder.base_scenario
     if "when" in body:
-        services = session.runner.simulation.view.committed.services.values()
+        services = session.runner.state.committed.services.values()
         names = (facts.service.spec.name for facts in services)
         earlier += [{"docker": f"service create --name {name} app"} for name in names]
     joining = set(session.recorder.joining)
@@ -195,7 +197,7 @@ def _require_future_trigger(session: Session, event: Event, *, has_time: bool) -
     elif event.every is not None:
         end = event.every.until
     if event.after is not None:
-        end = session.runner.simulation.view.event_times.resolve_time(event.after)
+        end = session.runner.state.event_times.resolve_time(event.after)
     if end is not None and end < session.now:
         times = f"{end / SECOND:.3f}s is in the past: the clock is at {session.now / SECOND:.3f}s"
         raise ApiError(400, f"the event can't fire, because {times}")
@@ -226,7 +228,7 @@ def _find_unused_images(session: Session, event: Event) -> list[str]:
     action = event.image or event.push
     if action is None:
         return []
-    services = session.runner.simulation.view.committed.services.values()
+    services = session.runner.state.committed.services.values()
     used = {normalize(facts.service.spec.task.container.image) for facts in services}
     return [name for name in action.images if normalize(name) not in used]
 
@@ -249,7 +251,7 @@ async def inject_event(session: Session, event: Event) -> list[str]:
         for name in _find_unused_images(session, event)
     ]
     log, numbers = (
-        session.runner.simulation.view.event_log,
+        session.runner.state.event_log,
         range(first, session.recorder.event_count),
     )
     await session.simulate_latency(RETURN_TIME)

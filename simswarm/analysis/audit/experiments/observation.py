@@ -170,7 +170,7 @@ def _find_update_pause(facts: ServiceFacts) -> Duration:
 
 class _Observer:
     def __init__(self, job: Job, runner: ScenarioRunner) -> None:
-        self._job, self._runner, self._view = job, runner, runner.simulation.view
+        self._job, self._runner, self._view = job, runner, runner.state
         self._without_quorum = Counter[str]()
         self._most_tasks = Counter[str]()
         self._evidence = Evidence(job.fault, self._view)

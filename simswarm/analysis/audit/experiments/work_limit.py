@@ -27,7 +27,7 @@ def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -
     world = runner.world
     # Both the length of rolling maintenance and the steps per second grow with the nodes.
     scale = max(1, len(world.hosts) / _SMALL_CLUSTER_NODES) ** 2
-    services = len(runner.simulation.view.committed.services)
+    services = len(runner.state.committed.services)
     max_steps = int(STEPS_ON_SMALL_CLUSTER * scale) + _STEPS_PER_SERVICE * services
     if world.steps > max_steps:
         raise WorkLimitExceeded(

@@ -96,7 +96,7 @@ class DaemonClient:
 def _synchronize_local_networks(request: ApiRequest) -> None:
     """Give the daemon the node-local networks, which `docker network` keeps in the simulation."""
     known, built_in = request.daemon.networks, (*PREDEFINED, GATEWAY_BRIDGE)
-    current = request.session.runner.simulation.view.get_local_networks(request.name)
+    current = request.session.runner.state.get_local_networks(request.name)
     for id in [id for id, network in known.items() if network["Name"] not in built_in]:
         del known[id]
     for number, network in enumerate(current.values()):

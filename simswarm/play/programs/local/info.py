@@ -22,7 +22,7 @@ async def _print_info(invocation: Invocation, parsed: ParsedArguments) -> int:
     template = parsed.last("format") or ""
     parse_template(template)
     info = await DaemonClient(invocation, waits_for_leader=True).call("GET /info")
-    client = invocation.playground.session.runner.simulation.view.versions.name
+    client = invocation.playground.session.runner.state.versions.name
     if template == "json":
         await invocation.print(to_json(info))
     elif template:

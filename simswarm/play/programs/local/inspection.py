@@ -103,7 +103,7 @@ def _render(invocation: Invocation, template: str, kind: str, item: Json) -> str
     """Render a template with the fields of the Go struct, or else with the keys of the JSON."""
     with suppress(BadTemplate):
         if kind in GO_TYPES:
-            versions = invocation.playground.session.runner.simulation.view.versions
+            versions = invocation.playground.session.runner.state.versions
             return render_object(template, kind, item, versions)
         return render(template, item)
     # The one field of containers and images whose name in Go differs from its key.

@@ -18,7 +18,7 @@ async def find_publishing_container(
     the current node can't reach `node`.
     """
     playground = invocation.playground
-    view = playground.session.runner.simulation.view
+    view = playground.session.runner.state
     is_reachable = node == invocation.node or view.can_containers_communicate(invocation.node, node)
     if not is_reachable or playground.engines.node(node) is None:
         return None

@@ -27,7 +27,7 @@ Server: {{.Server.Platform.Name}}
 async def _print_version(invocation: Invocation, parsed: ParsedArguments) -> int:
     daemon = DaemonClient(invocation)
     server = await daemon.call("GET /version")
-    client_api = get_default_api(daemon.request.session.runner.simulation.view.versions.name)
+    client_api = get_default_api(daemon.request.session.runner.state.versions.name)
     client = {
         "Version": client_api.release,
         "ApiVersion": f"1.{min(client_api.newest, daemon.request.api.newest)}",
