@@ -126,7 +126,8 @@ class EventExecutor:
         self.boots = BootTracker(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
-        self.warnings: list[str] = []
+        self.warnings: list[tuple[Event, str]] = []
+        """The events that did less than they say, each with the reason."""
         self.fault_times: list[Instant] = []
         self.listeners: dict[int, Callable[[Any], None]] = {}
         """Event index → the callback for the response to its command, call or request."""
@@ -290,8 +291,7 @@ class EventExecutor:
         self._instant_faults.watch(self._firing, is_active)
 
     def _add_warning(self, event: Event, text: str) -> None:
-        where = f"line {event.line}" if event.line else f"event '{event.id}'"
-        self.warnings.append(f"{where}: {text}")
+        self.warnings.append((event, text))
 
     def _record_note(self, event: Event, action: actions.Note) -> UndoAction:
         """Record a `note` event, which has no effect if the event that it follows had none."""
@@ -823,18 +823,18 @@ class EventExecutor:
         truth = self._view.truth
         states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
         states |= dict.fromkeys(truth.failed, "down because of its damaged disk")
-        active = [f"{name} is still {state} at the end" for name, state in states.items()]
-        active += [f"{name} is still powered off at the end" for name in self._world.switched_off]
+        active = [f"{name} is {state}" for name, state in states.items()]
+        active += [f"{name} is powered off" for name in self._world.switched_off]
         return list(dict.fromkeys([*active, *self.describe_faults_except_crashes()]))
 
     def describe_faults_except_crashes(self) -> list[str]:
         """Describe the active faults other than machines that are down."""
-        active = [f"{name} is still paused at the end" for name in self._view.truth.paused]
+        active = [f"{name} is paused" for name in self._view.truth.paused]
         if self._images.is_registry_down:
-            active.append("the registry is still down at the end")
+            active.append("the registry is down")
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
-            active.append(f"network faults of {whose} are still active at the end")
+            active.append(f"network faults of {whose} are active")
         return [*active, *self.machine_faults.describe_active_faults()]
 
     # ── images and containers ────────────────────────────────────────────────────────────────

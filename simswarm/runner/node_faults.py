@@ -72,8 +72,8 @@ class MachineFaults:
         faulty = [name for name in names if not self.has_healthy_disk(name)]
         occupied = [name for name in names if self.sum_memory_usage(name)]
         return [
-            *(f"the disk of {name} is still faulty at the end" for name in faulty),
-            *(f"other processes still use memory on {name} at the end" for name in occupied),
+            *(f"the disk of {name} is faulty" for name in faulty),
+            *(f"other processes use memory on {name}" for name in occupied),
         ]
 
     def describe_timing_faults(self) -> list[str]:
@@ -82,11 +82,11 @@ class MachineFaults:
         for nodes, fault in self._faults.values():
             for name in nodes:
                 if isinstance(fault, actions.ClockFault):
-                    warnings.append(f"the clock of {name} is still wrong at the end")
+                    warnings.append(f"the clock of {name} is wrong")
                 elif isinstance(fault, actions.Slow) and self._get_newest_fault_setting(
                     name, "service_time", 0
                 ):
-                    warnings.append(f"{name} is still slow at the end")
+                    warnings.append(f"{name} is slow")
         return warnings
 
     def _get_disk_faults(self, name: str) -> list[actions.DiskFault]:

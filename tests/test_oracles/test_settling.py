@@ -55,10 +55,10 @@ def test_the_swarm_settles_only_after_its_last_fault():
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [
-        ("pause: w1", "w1 is still paused at the end"),
+        ("pause: w1", "w1 is paused"),
         ("crash: m1", "the managers have no quorum"),
-        ("slow: {target: w1, service_time: 10ms}", "w1 is still slow at the end"),
-        ("clock: {target: m1, jump: 2h}", "the clock of m1 is still wrong at the end"),
+        ("slow: {target: w1, service_time: 10ms}", "w1 is slow"),
+        ("clock: {target: m1, jump: 2h}", "the clock of m1 is wrong"),
         (
             "link: {drop: Assignments}, for: 1s",
             "a link has dropped Assignments, which is never retransmitted",

@@ -190,8 +190,7 @@ def _describe_status(invocation: Invocation) -> list[str]:
         lines.append(f"{truth.leader} can't commit changes: it {reason}")
     elif reason := simulation.convergence.explain_unconverged():
         lines.append(f"not converged: {reason}")
-    faults = simulation.actions.describe_active_faults()
-    lines += [fault.removesuffix(" at the end").replace(" still ", " ") for fault in faults]
+    lines += simulation.actions.describe_active_faults()
     lines += _describe_cut_links(invocation)
     return lines + [f"invariant violated: {text}" for text in list_violations(session)]
 

@@ -29,8 +29,9 @@ def report_input_problems(run: RunFacts) -> Iterator[Remark]:
 
 def report_event_problems(run: RunFacts) -> Iterator[Remark]:
     """Yield a note for each event that did less than it says."""
-    for message in run.simulation.actions.warnings:
-        yield Remark("event", "note", message)
+    for event, reason in run.simulation.actions.warnings:
+        where = f"line {event.line}" if event.line else f"event '{event.id}'"
+        yield Remark("event", "note", f"{where}: {reason}")
 
 
 def report_limits_of_copy(run: RunFacts) -> Iterator[Remark]:

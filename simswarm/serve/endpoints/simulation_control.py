@@ -245,7 +245,7 @@ async def inject_event(session: Session, event: Event) -> list[str]:
         session.inject(event, event.at)
     else:
         session.await_trigger(event)
-    warnings = [warning.partition(": ")[2] for warning in executor.warnings]
+    warnings = [reason for _, reason in executor.warnings]
     warnings += [
         f"no service currently uses the image {name}"
         for name in _find_unused_images(session, event)

@@ -61,7 +61,7 @@ def _merge_settings(old: AuditInput, new: AuditInput) -> Json:
     assumed = [
         {"key": assumption.key}
         for assumption in new.assumptions
-        if assumption.key.startswith("cluster.") and not assumption.key.startswith("cluster.exist")
+        if assumption.path[0] == "cluster" and assumption.path[:2] != ["cluster", "existing"]
     ]
     data = without_assumed_settings(new.data | {"x-assumed": assumed})
     for key in ("env", "images"):
