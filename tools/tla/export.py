@@ -22,6 +22,7 @@ LIMIT: Duration = 1 * SECOND
 class RaftRecording(Value, frozen=True):
     """The Raft members and events of a run."""
 
+    digest: str
     members: Sequence[str]
     events: Sequence[Event]
 
@@ -42,7 +43,7 @@ def record_raft_events(scenario: Scenario, until: Duration | None = None) -> Raf
             raise Unsupported("Raft never became quiescent, so the trace has no initial state")
         world.run(world.now + MILLISECOND)
     runner.play()
-    return RaftRecording(trace.members, trace.events(world.origin))
+    return RaftRecording(world.digest, trace.members, trace.events(world.origin))
 
 
 def write_modules(folder: Path, events: Sequence[Event], members: Sequence[str], note: str) -> None:
