@@ -15,6 +15,8 @@ from simswarm.live.docker_swarm.world import DockerWorld
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.support import LIVE_ACTIONS, check_live_support
+from simswarm.report.history import RunHistory
+from simswarm.report.story import describe_fault_span
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_scenario, read_scenario
@@ -22,6 +24,7 @@ from simswarm.scenario.loading.schema import json_schema
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, actions
 from simswarm.scenario.model.event import ACTIONS, filter_action_keys
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.wire.control import ListNodes
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.world import World
@@ -195,6 +198,25 @@ def test_an_action_with_its_own_short_form_describes_it_for_the_json_schema(verb
         assert own & {"other_shapes", "__get_pydantic_json_schema__"}
 
 
+def test_the_fault_budget_knows_every_fault():
+    assert set(filter_action_keys(lambda action: action.is_fault)) == {
+        "crash",
+        "pause",
+        "slow",
+        "partition",
+        "link",
+        "reset",
+        "replay",
+        "disk",
+        "memory",
+        "clock",
+        "container",
+    }, (
+        "if the new fault can make managers unavailable, handle it in _find_affected_managers "
+        "(runner/faults/budget.py); then list it here"
+    )
+
+
 def test_only_known_actions_carry_service_definitions():
     fields = {"stack", "image", "command", "env"}
     assert {verb for verb in ACTIONS if fields & set(CLASSES[verb].model_fields)} == {
@@ -218,6 +240,14 @@ def test_an_action_takes_effect_and_appears_in_the_story(verb):
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
 def test_an_action_that_accepts_a_duration_is_undone(verb):
     assert run_example(verb).was_undone == (verb in UNDOABLE)
+
+
+@pytest.mark.parametrize("verb", LASTING_FAULTS)
+def test_a_fault_has_an_interval_for_plots_and_the_viewer(verb):
+    (fault,) = RunHistory(run_example(verb).run.records).faults
+    assert fault.start == 5 * SECOND
+    assert fault.end == 6 * SECOND or verb == "crash"  # A crashed node is down until it has booted.
+    assert describe_fault_span(fault)
 
 
 @pytest.mark.parametrize("verb", LASTING_FAULTS)

@@ -26,7 +26,7 @@ The faults themselves are drawn in `expand.py`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple, assert_never
+from typing import NamedTuple
 
 from simswarm.runner.faults.role_changes import find_role_change, list_possible_managers
 from simswarm.scenario.grammar.durations import LONGEST
@@ -221,42 +221,8 @@ class _OutageFinder:
                 return self._find_partitioned_managers(groups)
             case actions.LinkFault():
                 return self._find_disconnected_managers(action)
-            case (
-                actions.Deploy()
-                | actions.Update()
-                | actions.Scale()
-                | actions.Rollback()
-                | actions.Remove()
-                | actions.Drain()
-                | actions.PauseNode()
-                | actions.Activate()
-                | actions.Label()
-                | actions.Promote()
-                | actions.Demote()
-                | actions.Join()
-                | actions.Leave()
-                | actions.Docker()
-                | actions.Call()
-                | actions.Request()
-                | actions.BindPorts()
-                | actions.Restart()
-                | actions.Resume()
-                | actions.Slow()
-                | actions.Reset()
-                | actions.Replay()
-                | actions.RaftRequest()
-                | actions.Heal()
-                | actions.MemoryFault()
-                | actions.ClockFault()
-                | actions.ChangeImages()
-                | actions.Push()
-                | actions.RegistryFault()
-                | actions.ContainerFault()
-                | actions.Note()
-            ):
-                return ManagerSet(())
             case _:
-                assert_never(action)
+                return ManagerSet(())
 
     def _find_partitioned_managers(self, groups: Sequence[Sequence[Target]]) -> ManagerSet:
         """Return the managers that are outside the largest group of a network partition."""
