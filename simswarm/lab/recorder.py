@@ -119,8 +119,9 @@ class _RecordedTrial(LabTrial):
             step = self.steps[number]
             in_time = operation.start <= step.t <= (operation.end or 0)
             if in_time and (command.client, command.op, command.key, output) == wanted:
-                marked = step.text.replace(text, f"{text} <== this response shows the violation", 1)
-                self.steps[number] = dataclasses.replace(step, text=marked)
+                marked = list(step.responses)
+                marked[marked.index(text)] += " <== this response shows the violation"
+                self.steps[number] = dataclasses.replace(step, responses=tuple(marked))
                 return number
         return None
 
@@ -260,9 +261,8 @@ class _RecordedNode:
                     details.append(f"sets timer {name!r} to {after} ms")
                 case NotLeader():
                     details.append("refuses: not the leader")
-        step = trial.steps[-1]
-        text = "; ".join([step.text, *responses])
-        trial.update_last_step(text=text, sent=tuple(sent), notable=step.notable or bool(responses))
+        notable = trial.steps[-1].notable or bool(responses)
+        trial.update_last_step(responses=tuple(responses), sent=tuple(sent), notable=notable)
         return details
 
     def _format_durability_note(self, durable: bool) -> str:

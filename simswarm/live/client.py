@@ -91,10 +91,10 @@ class LiveClient:
                 request, self.entropy.choice(entries), on_outcome, self.on_break is not None
             )
         else:
-            cause = NO_ENTRY if self.balancer is None else ALL_DROPPED
-            on_outcome(
-                self._add_failure_details(Outcome(error=NO_ENTRY, cause=cause), request.service)
-            )
+            outcome = Outcome(error=NO_ENTRY, cause=NO_ENTRY)
+            if self.balancer is not None:
+                outcome = outcome._replace(cause=ALL_DROPPED, culprit="balancer")
+            on_outcome(self._add_failure_details(outcome, request.service))
 
     def probe(self, request: Request, entry: Entry, on_outcome: Callable[[Outcome], None]) -> None:
         """Send a request from the given entry point, on a new connection."""

@@ -19,7 +19,6 @@ from simswarm.report.outage_times import OutageDater
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
 MIN_QUIET_TIME: Duration = SECOND
 """The shortest time without failures that is worth reporting for an outage that hasn't ended."""
@@ -118,7 +117,7 @@ class OutageNarrator:
         if cause not in reported:
             reported.append(cause)
             why = error if cause == error else f"{cause} ({reword_error(error)})"
-            if cause == ALL_DROPPED:
+            if record.get("culprit") == "balancer":
                 why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
             self._add_line(since, f"{_describe_flow(record)} fail: {why}", "")
 

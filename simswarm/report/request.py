@@ -15,7 +15,6 @@ from simswarm.report.history import RunHistory
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.worlds.sim.traffic.requests import ALL_DROPPED
 
 ROUTE_DESCRIPTIONS = {
     "ingress": "over a port of the routing mesh",
@@ -62,7 +61,7 @@ def _format_request_summary(
     after = f"after {_format_duration(request)}{attempts}"
     if not request.get("error"):
         return f"{subject}, {sent}, succeeded {after}"
-    if request.get("cause") == ALL_DROPPED:
+    if request.get("culprit") == "balancer":
         reason = describe_dropped_nodes(scenario, request.get("flow"), request.get("service"))
         return f"{subject}, {sent}, failed {after}: {reason}"
     error, cause = request.get("error"), describe_cause(request, history)
@@ -102,7 +101,7 @@ def _describe_call(
     yield from _describe_dns_lookups(call, added)
     if call.get("answerer"):
         yield f"{call.get('answerer')} on {call.get('target')} accepted the request"
-    if not call.get("cause") or call.get("cause") == ALL_DROPPED:
+    if not call.get("cause") or call.get("culprit") == "balancer":
         return
     yield call.get("cause") + _format_cause_time(history, call, added)
     later = (

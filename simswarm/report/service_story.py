@@ -8,7 +8,6 @@ The rest of the story is implemented in `story.py`.
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -301,15 +300,6 @@ class ServiceNarrator:
         times = [service.exits.pop(slot) for slot, t in list(service.exits.items()) if t <= limit]
         if times:
             self._add_line(max(times), f"{service.name}: {_describe_final_exits(len(times))}")
-
-    def name_container(self, text: str) -> str:
-        """Replace the task id in the text of a container event by the task's slot and node."""
-        match = re.match(r"container \S+\.(\w+) (.*)", text)
-        if match is None or match[1] not in self._task_records:
-            return text
-        task = self._task_records[match[1]]
-        name = task.get("service") if task.get("slot") is None else format_task_name(task)
-        return f"container {name} on {task.get('assigned')} {match[2]}"
 
     def on_fault(self) -> None:
         """Record that the story shows a fault, so that the next recovery is reported as well."""
@@ -634,7 +624,8 @@ class ServiceNarrator:
         elif state == "complete":
             sentence = f"{name} exits normally on {node}"
         elif was_replaced:
-            sentence = f"the old {name.removeprefix('the ')} on {node} has ended: {reason}"
+            old = f"{service.name} task" if record.get("slot") is None else name
+            sentence = f"the old {old} on {node} has ended: {reason}"
         else:
             sentence = (
                 f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {reason}"

@@ -24,6 +24,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby, pairwise
 from operator import attrgetter
+from typing import Any
 
 from simswarm.report.ending_story import EndingNarrator
 from simswarm.report.history import FaultSpan, RunHistory
@@ -82,6 +83,10 @@ class Line:
     """The number of decimal places with which the time is shown."""
     is_timed: bool = False
     """True if an alarm is printed with its time, like the other lines."""
+    command: str = ""
+    """The Docker command that the line reports, or whose failure it reports."""
+    is_failure: bool = False
+    """True if the line reports that `command` has failed."""
 
     @property
     def time(self) -> str:
@@ -332,7 +337,7 @@ class Story:
     def _describe_no_leader(self, how_long: str, consequence: str = _LEADERLESS) -> str:
         return f"no leader{how_long}" + ("" if self._raft_alone else f": {consequence}")
 
-    def _add_line(self, t: Instant, text: str, event: str | None = None) -> None:
+    def _add_line(self, t: Instant, text: str, event: str | None = None, **attributes: Any) -> None:
         """Insert a line in chronological order.
 
         Args:
@@ -340,6 +345,7 @@ class Story:
             text: The sentence.
             event: The id of the event that caused it, or an empty string if no event did. If None,
                 the line is attributed to a recent event, provided that this is unambiguous.
+            **attributes: Further attributes of the `Line`.
         """
         if not self._up or self._is_silent:
             return
@@ -352,7 +358,7 @@ class Story:
             remark, self._event = f"event {self._event}", ""
         elif self._event and self._follows_late_response(t):
             remark, self._event = f"event {self._event} at {self._event_at / SECOND:.1f}s", ""
-        insort(self.lines, Line(t, text, remark), key=attrgetter("t"))
+        insort(self.lines, Line(t, text, remark, **attributes), key=attrgetter("t"))
 
     def _remove_line(self, t: Instant, text: str) -> None:
         self.lines[:] = [line for line in self.lines if (line.t, line.text) != (t, text)]
@@ -368,14 +374,14 @@ class Story:
         return partial(setattr, line, "text")
 
     def _add_line_with_repeat_limit(
-        self, t: Instant, key: str, text: str, event: str | None = None
+        self, t: Instant, key: str, text: str, event: str | None = None, **attributes: Any
     ) -> None:
         """Add a line, unless `MAX_REPEATS` lines with the same `key` have been added."""
         count = self._repeat_counts[key] = self._repeat_counts.get(key, 0) + 1
         if count < MAX_REPEATS:
-            self._add_line(t, text, event)
+            self._add_line(t, text, event, **attributes)
         elif count == MAX_REPEATS:
-            self._add_line(t, f"{text} (repeats; not shown again)", event)
+            self._add_line(t, f"{text} (repeats; not shown again)", event, **attributes)
 
     # ── events of the scenario ───────────────────────────────────────────────────────────────
 
@@ -409,7 +415,6 @@ class Story:
             return
         if record.get("action") in ("container", "crash"):
             self._services.on_fault()
-            text = self._services.name_container(text)
         if record.t != self._event_at:
             self._concurrent_events.clear()
         self._event, self._event_at = str(id), record.t
@@ -417,7 +422,8 @@ class Story:
             self._concurrent_events[self._event] = None
         if record.get("action") in REPORTED_BY_EFFECT and not record.get("remark"):
             return
-        self._add_line(record.t, str(record.get("remark") or text), self._event)
+        command = text if record.get("action") == "docker" else ""
+        self._add_line(record.t, str(record.get("remark") or text), self._event, command=command)
 
     def _report_wiped_managers(self, record: TraceRecord) -> None:
         """Report the machines that don't boot at the end of a crash."""
@@ -440,7 +446,14 @@ class Story:
             if self._up:
                 self._failed_attempts[event, command] += 1
             self._concurrent_events.pop(event, None)
-            self._add_line_with_repeat_limit(record.t, f"call {command}", text, event)
+            self._add_line_with_repeat_limit(
+                record.t,
+                f"call {command}",
+                text,
+                event,
+                command=f"docker {command}",
+                is_failure=True,
+            )
             return
         if record.get("event") == self._event:
             self._responded_at = record.t

@@ -47,6 +47,7 @@ from simswarm.scenario.grammar.targets import Group, Target, serialize_target
 from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -259,11 +260,13 @@ class EventExecutor:
         *,
         idle: str | bool = False,
         is_redundant: bool = False,
+        **fields: Field,
     ) -> None:
         """Record an event's execution in the trace, and report any `remarks` as a warning.
 
         If the event has no effect, `idle` is the reason, or True to use the remarks as the reason.
         That leaves the run undecided, unless it `is_redundant`: there was no fault for it to end.
+        `fields` are further fields of the trace record.
         """
         remark = "; ".join(remarks) or None
         if remark is not None:
@@ -284,7 +287,7 @@ class EventExecutor:
             firing.missed = firing.missed or reason
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
-        self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
+        self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark, **fields)
 
     def _watch_fault(self, is_active: Callable[[], bool]) -> None:
         """Count the current fault as effective only if it outlasts the current instant."""
@@ -932,13 +935,15 @@ class EventExecutor:
     def _inject_container_fault(self, event: Event, action: actions.ContainerFault) -> UndoAction:
         wanted = action.target
         place = wanted.slot if wanted.node is None else wanted.node
-        verb = "turns unhealthy" if action.unhealthy else "exits"
+        verb = "turns unhealthy" if action.unhealthy else f"exits with {action.exit_code}"
         text = f"container {wanted.service}.{place} {verb}"
-        if not action.unhealthy:
-            text += f" with {action.exit_code}"
         if found := self.find_container(action):
             node, task = found
-            self._record_firing(event, (node,), text)
+            if place == task:  # A slot and a node say more than a task's id.
+                slot = self._view.truth.containers[found].slot
+                name = wanted.service if slot is None else f"{wanted.service}.{slot}"
+                text = f"container {name} on {node} {verb}"
+            self._record_firing(event, (node,), text, service=wanted.service)
             if action.unhealthy:
                 self._world.make_unhealthy(node, task)
             else:

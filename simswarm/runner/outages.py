@@ -54,6 +54,7 @@ def build_failure_fields(outcome: Outcome) -> dict[str, Field]:
         "caller": origin.caller or None,
         "callee": origin.callee or None,
         "callee_down": origin.is_callee_down,
+        "culprit": None if origin.is_callee_down else origin.culprit,
     }
 
 

@@ -128,8 +128,7 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
             name = record.get("service")
             yield Step(t, "create", name, f"service create {name}")
         elif kind == "event" and record.get("action") == "container" and record.get("targets"):
-            service = record.get("text").removeprefix("container ").partition(".")[0]
-            yield Step(t, END_CONTAINER, service, record.get("text"))
+            yield Step(t, END_CONTAINER, record.get("service"), record.get("text"))
         elif kind in FAULTS:
             for node in record.get("targets"):
                 yield Step(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)

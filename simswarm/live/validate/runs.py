@@ -8,8 +8,6 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field
 from typing import Literal
 
-import msgspec
-
 from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
@@ -114,21 +112,23 @@ def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
     result = bundle.result
     result["seed"] = int(result["seed"])
     records = [
-        record for record in bundle if record["kind"] in KINDS or record["kind"].startswith("live.")
+        record
+        for record in bundle.trace()
+        if record.kind in KINDS or record.kind.startswith("live.")
     ]
-    faults = [record for record in records if record["kind"] == "live.host_fault"]
-    trips = [record for record in records if record["kind"] == "live.round_trips"]
+    faults = [record for record in records if record.kind == "live.host_fault"]
+    trips = [record for record in records if record.kind == "live.round_trips"]
     return RealRun(
         column="docker" if history.source == "docker" else "live",
         path=str(bundle.path),
         sample=_build_sample(result, history, measure_spans(records)),
         result=result,
         lost=str(result["live"].get("undecided") or ""),
-        faults=tuple((fault["t"], str(fault["text"])) for fault in faults),
+        faults=tuple((fault.seconds, str(fault.get("text"))) for fault in faults),
         stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
         deviations=_list_scenario_deviations(bundle),
-        round_trips=tuple(float(seconds) for trip in trips for seconds in trip["seconds"]),
-        lost_trips=sum(int(trip["lost"]) for trip in trips),
+        round_trips=tuple(float(seconds) for trip in trips for seconds in trip.get("seconds")),
+        lost_trips=sum(int(trip.get("lost")) for trip in trips),
         load=float(bundle.meta.get("load") or 0),
     )
 
@@ -210,13 +210,11 @@ def simulate(lock: str, seeds: Sequence[int], pool: Executor) -> Iterator[Sample
 
 def simulate_in_process(lock: str, seeds: Sequence[int]) -> list[Sample]:
     """Simulate a resolved scenario once per seed in the current process."""
-    scenario, decode = load_locked(lock), msgspec.json.Decoder().decode
+    scenario = load_locked(lock)
     samples = []
     for seed in seeds:
         run = play(scenario, seed=seed, digest=False)
-        spans = measure_spans(
-            decode(record.line()) for record in run.records if record.kind in KINDS
-        )
+        spans = measure_spans(run.records)
         expectations = list(map(serialize_expectation, measure_durations_past_end(scenario, run)))
         samples.append(
             _build_sample(run.result | {"expectations": expectations}, read_run_history(run), spans)

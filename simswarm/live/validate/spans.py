@@ -16,12 +16,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Literal
 
 from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.swarm.base.trace import TraceRecord
 
-Record = Mapping[str, Any]
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
 KILLED = 137
 _CLUSTER_WIDE_KINDS = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
@@ -65,15 +65,15 @@ def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
     return [span for span in found if not span.is_setup] or found
 
 
-def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
-    """Return all durations measured in a trace, given its JSON records in chronological order."""
-    seen = [record for record in records if record["kind"] in KINDS]
-    by_task: dict[str, list[Record]] = {}
+def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
+    """Return all durations measured in a trace, given its records in chronological order."""
+    seen = [record for record in records if record.kind in KINDS]
+    by_task: dict[str, list[TraceRecord]] = {}
     for record in seen:
-        if record.get("task"):
-            by_task.setdefault(record["task"], []).append(record)
+        if record.get("task", None):
+            by_task.setdefault(record.get("task"), []).append(record)
     disruptions = list(_find_delivery_disruptions(seen))
-    events = [record["t"] for record in seen if record["kind"] == "event"]
+    events = [record.seconds for record in seen if record.kind == "event"]
     of_tasks = (
         span
         for own in by_task.values()
@@ -82,53 +82,56 @@ def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
     return (*of_tasks, *_measure_node_boot_times(seen))
 
 
-def _find_delivery_disruptions(records: Iterable[Record]) -> Iterator[tuple[float, str]]:
+def _find_delivery_disruptions(records: Iterable[TraceRecord]) -> Iterator[tuple[float, str]]:
     """Yield (time, node) for each event that may delay delivery to a node; "" means all nodes."""
     for record in records:
-        if record["kind"] in _CLUSTER_WIDE_KINDS:
-            yield record["t"], ""
-        elif record["kind"] in _PER_NODE_KINDS:
-            yield from ((record["t"], node) for node in record["targets"])
-        elif record["kind"] == "node.state":
-            yield record["t"], record["subject"]
+        if record.kind in _CLUSTER_WIDE_KINDS:
+            yield record.seconds, ""
+        elif record.kind in _PER_NODE_KINDS:
+            yield from ((record.seconds, node) for node in record.get("targets"))
+        elif record.kind == "node.state":
+            yield record.seconds, record.get("subject")
 
 
-def _find_task_milestones(records: Iterable[Record]) -> Iterator[tuple[str, Record]]:
+def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str, TraceRecord]]:
     """Yield (milestone, record) for each task record that starts or ends a measured duration."""
     for record in records:
-        match record["kind"]:
+        match record.kind:
             case "task.state":
-                if record["assigned"] and record["to"] not in ("new", "pending"):
+                if record.get("assigned") and record.get("to") not in ("new", "pending"):
                     yield "assigned", record
-                yield "told to stop" if record["desired"] in STOPPING else record["desired"], record
+                yield (
+                    "told to stop" if record.get("desired") in STOPPING else record.get("desired"),
+                    record,
+                )
             case "engine.container":
-                yield record["action"], record
+                yield record.get("action"), record
             case "engine.health":
-                yield "healthy" if record["healthy"] else "unhealthy", record
-            case "engine.listen" if record["listening"]:
+                yield "healthy" if record.get("healthy") else "unhealthy", record
+            case "engine.listen" if record.get("listening"):
                 yield "listen", record
 
 
-def _has_exited_by_itself(first: Mapping[str, Record], events: list[float]) -> bool:
+def _has_exited_by_itself(first: Mapping[str, TraceRecord], events: list[float]) -> bool:
     """Return True if a container has ended, and neither Swarm nor an event may have ended it."""
     if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
         return False
-    stops = [first[moment]["t"] for moment in ("told to stop", "unhealthy") if moment in first]
-    since, until = first["start"]["t"], first["die"]["t"]
+    stops = [first[moment].seconds for moment in ("told to stop", "unhealthy") if moment in first]
+    since, until = first["start"].seconds, first["die"].seconds
     return all(t > until for t in stops) and not any(since <= t <= until for t in events)
 
 
 def _measure_task_durations(
-    records: list[Record], disruptions: list[tuple[float, str]], events: list[float]
+    records: list[TraceRecord], disruptions: list[tuple[float, str]], events: list[float]
 ) -> Iterator[Span]:
-    first: dict[str, Record] = {}
+    first: dict[str, TraceRecord] = {}
     for moment, record in _find_task_milestones(records):
         first.setdefault(moment, record)
     if "create" not in first or "assigned" not in first:
         return
-    task, node = first["assigned"], first["create"]["node"]
+    task, node = first["assigned"], first["create"].node
     allowed = first.get("running", first["create"])
-    start_begins = "running" if allowed["t"] > first["create"]["t"] else "create"
+    start_begins = "running" if allowed.seconds > first["create"].seconds else "create"
     limits: tuple[tuple[Quantity, str, str], ...] = (
         ("create", "assigned", "create"),
         ("start", start_begins, "start"),
@@ -141,29 +144,29 @@ def _measure_task_durations(
     for quantity, begins, ends in limits:
         if begins not in first or ends not in first:
             continue
-        since, until = first[begins]["t"], first[ends]["t"]
-        starts_at_manager = first[begins]["kind"] == "task.state"
+        since, until = first[begins].seconds, first[ends].seconds
+        starts_at_manager = first[begins].kind == "task.state"
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):
             yield Span(
                 quantity,
                 until - since,
-                image=shorten_image_name(task["image"]),
-                service=task["service"],
-                task=task["task"],
-                was_killed=first[ends].get("exit_code") == KILLED,
+                image=shorten_image_name(task.get("image")),
+                service=task.get("service"),
+                task=task.get("task"),
+                was_killed=first[ends].get("exit_code", None) == KILLED,
                 is_setup=since < 0,
             )
 
 
-def _measure_node_boot_times(records: Iterable[Record]) -> Iterator[Span]:
+def _measure_node_boot_times(records: Iterable[TraceRecord]) -> Iterator[Span]:
     switched_on: dict[str, float] = {}
     for record in records:
-        if record["kind"] not in ("process.power", "process.restart"):
+        if record.kind not in ("process.power", "process.restart"):
             continue
-        for node in record["targets"]:
+        for node in record.get("targets"):
             since = switched_on.pop(node, None)
-            if record["kind"] == "process.restart" and since is not None:
-                yield Span("boot", record["t"] - since, node=node)
-            elif record.get("on"):
-                switched_on[node] = record["t"]
+            if record.kind == "process.restart" and since is not None:
+                yield Span("boot", record.seconds - since, node=node)
+            elif record.get("on", None):
+                switched_on[node] = record.seconds

@@ -63,13 +63,12 @@ def _format_steps(transcript: Transcript, violation: str) -> Iterator[str]:
             sender = senders[step.received]
             again = "" if first_receipts[step.received] is step else ", a duplicate"
             head += f"from {sender.node} (sent {sender.t / 1e9:.3f}s{again}): "
-        text, *responses = re.split(r"; (?=answers )", step.text)
-        yield head + text
+        yield head + step.text
         if changes[number]:
             yield f"{_INDENT}=> {changes[number]}"
         if step.details and step.t:
             yield _INDENT + "; ".join(step.details)
-        yield from (_INDENT + response for response in responses[:LAST])
+        yield from (_INDENT + response for response in step.responses[:LAST])
         for text, group in groupby(step.sent[:LAST], lambda sent: sent.text):
             yield f"{_INDENT}to {', '.join(sent.target for sent in group)}: {text}"
     if later := len(steps) - 1 - shown:
@@ -87,7 +86,7 @@ def _select_steps(steps: Sequence[Step], violation: str) -> list[int]:
         after = states[step.node] = step.state or before
         if step.fault or (step.t and _is_milestone_step(before, after)):
             milestones.append(number)
-        if any(value in step.text for value in values) or (
+        if any(value in step.full_text for value in values) or (
             entry
             and _get_log_entry_status(before, int(entry[1]))
             != _get_log_entry_status(after, int(entry[1]))

@@ -102,7 +102,7 @@ def _serialize_steps(
             origin = senders[step.received]
             optional["origin"] = [origin, steps[origin].node, steps[origin].t / 1e9]
             optional["duplicate"] = receivers[step.received] != number
-        row: dict[str, object] = {"t": step.t / 1e9, "node": step.node, "text": step.text}
+        row: dict[str, object] = {"t": step.t / 1e9, "node": step.node, "text": step.full_text}
         rows.append(row | {name: value for name, value in optional.items() if value})
     return rows
 

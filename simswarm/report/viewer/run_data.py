@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
@@ -111,16 +110,15 @@ def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:
     joined: list[Line] = []
     commands: dict[str, Line] = {}
     for line in lines:
-        text = f"docker {line.text}"
-        prefixes = (text[: found.start()] for found in re.finditer(" failed: ", text))
-        command = next((commands[prefix] for prefix in prefixes if prefix in commands), None)
+        command = commands.get(line.command) if line.is_failure else None
         if command is None:
-            commands[line.text] = line
+            if not line.is_failure:
+                commands[line.command] = line
             joined.append(line)
             continue
         if line.t - command.t < SECOND and command in joined:
             joined.remove(command)
-        joined.append(replace(line, text=text))
+        joined.append(replace(line, text=f"docker {line.text}"))
     return joined
 
 

@@ -62,6 +62,13 @@ class Step:
     """True to show the step even if it changes no state, such as a response to a client."""
     details: tuple[str, ...] = ()
     """Descriptions of the step's disk writes, timers and changed variables, if available."""
+    responses: tuple[str, ...] = ()
+    """Descriptions of the responses that the step sends to clients."""
+
+    @property
+    def full_text(self) -> str:
+        """The step's trigger, followed by its responses."""
+        return "; ".join((self.text, *self.responses))
 
 
 def describe_state_changes(steps: Sequence[Step]) -> list[str]:

@@ -283,10 +283,6 @@ class Bundle:
                 ) from None
             yield record
 
-    def __iter__(self) -> Iterator[Json]:
-        """Return a new iterator over the trace records."""
-        return self.records()
-
     def trace(self) -> Sequence[TraceRecord]:
         """Return the trace as `TraceRecord` objects. A long trace is mostly kept on disk."""
         records = TraceStore()

@@ -464,9 +464,9 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "event",
-            "id action targets text remark undone",
+            "id action targets text remark undone service",
             "an event of the scenario fired (`remark` where it had less effect than asked), or was"
-            " undone after its `for` (`undone` is true)",
+            " undone after its `for` (`undone` is true). Only a `container` event has a `service`",
         ),
         Kind(
             "update.stuck",
@@ -509,7 +509,8 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
     "traffic": (
         Kind(
             "traffic.state",
-            "flow service state message cause caller callee callee_down failed duration age",
+            "flow service state message cause caller callee callee_down culprit "
+            "failed duration age",
             "an outage of a flow begins or reaches another pair of `caller` and `callee` "
             "(`failing`, with the error as `message`), or no request has failed for 5 s (`ok`, "
             "with the number of failures and their span in seconds). `age`: the seconds since the "
@@ -530,7 +531,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         Kind(
             "request.failed",
             "request flow service via name balancer address target age error cause caller callee "
-            "callee_down duration attempts",
+            "callee_down culprit duration attempts",
             "a request that entered at this node has failed, `duration` seconds after it was sent;"
             " `request` is its number. The route of its last attempt: the DNS `name`, the key of "
             "the load `balancer`, the task's `address` and its node, and the `age` of a "
@@ -551,8 +552,9 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "only while `explain` repeats a run: an attempt of the explained request (`depth` 0), "
             "or a call that it caused. `answerer` is the task that responded; `sent` and "
             "`duration` are in seconds. `culprit` is set if the `cause` is that this node "
-            "(`entry_down`) or the `target` (`target_down`) has no power, or that the task's "
-            "container has `ended` or is still `starting`",
+            "(`entry_down`) or the `target` (`target_down`) has no power, that the task's "
+            "container has `ended` or is still `starting`, or that the flow's load `balancer` has "
+            "dropped all nodes",
         ),
         Kind(
             "application.needs",

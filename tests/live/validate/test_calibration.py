@@ -16,6 +16,7 @@ from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, parse
 from simswarm.scenario.loading.load import load_scenario, read_scenario, require_valid
 from simswarm.scenario.loading.write import format_locked_scenario
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, posing, saved
+from tests.report.records import record
 
 UPDATE = f"""\
 simswarm: 1
@@ -107,13 +108,12 @@ def test_a_lost_run_gives_nothing(tmp_path):
 
 
 def test_a_wait_behind_a_fault_is_no_time_of_a_container():
-    task = {"task": "t", "service": "web", "image": "x:1", "node": "w1"}
-    order = {"kind": "task.state", "assigned": "w1", "to": "assigned", "desired": "running"}
+    task = {"task": "t", "service": "web", "image": "x:1"}
     records = [
-        {"t": 1.0, **task, **order},
-        {"t": 9.0, "kind": "network.heal"},
-        {"t": 9.5, **task, "kind": "engine.container", "action": "create"},
-        {"t": 10.0, **task, "kind": "engine.container", "action": "start"},
+        record(1.0, "m1", "task.state", **task, assigned="w1", to="assigned", desired="running"),
+        record(9.0, "", "network.heal"),
+        record(9.5, "w1", "engine.container", **task, action="create"),
+        record(10.0, "w1", "engine.container", **task, action="start"),
     ]
     assert [(span.quantity, span.seconds) for span in measure_spans(records)] == [("start", 0.5)]
 

@@ -12,6 +12,7 @@ from simswarm.live.validate.runs import Outcome, RealRun, Sample, find_abandoned
 from simswarm.live.validate.spans import Span, measure_spans
 from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
+from tests.report.records import record
 
 SCENARIO = load_scenario(
     "simswarm: 1\nstack: {services: {web: {image: 'x:1'}}}\n"
@@ -152,25 +153,28 @@ def test_a_slow_stub_is_no_reason_to_calibrate():
     assert "calibrate first" not in reasons[-1]
 
 
-ASSIGNED = {"kind": "task.state", "task": "t", "service": "web", "image": "x:1", "assigned": "w1"}
-ASSIGNED |= {"t": 0.0, "to": "assigned", "desired": "running"}
+def assigned(t, desired):
+    task = {"task": "t", "service": "web", "image": "x:1"}
+    return record(t, "m1", "task.state", **task, assigned="w1", to="assigned", desired=desired)
 
 
 @pytest.mark.parametrize(
     ("other", "exits"),
     [
-        (ASSIGNED | {"t": 4.1, "desired": "shutdown"}, [3.0]),
-        (ASSIGNED | {"t": 3.0, "desired": "shutdown"}, []),
-        ({"t": 3.0, "kind": "engine.health", "task": "t", "healthy": False}, []),
-        ({"t": 3.0, "kind": "event"}, []),
+        (assigned(4.1, "shutdown"), [3.0]),
+        (assigned(3.0, "shutdown"), []),
+        (record(3.0, "w1", "engine.health", task="t", healthy=False), []),
+        (record(3.0, "", "event"), []),
     ],
 )
 def test_an_exit_is_timed_only_if_the_container_ended_by_itself(other, exits):
     container = [
-        {"t": t, "kind": "engine.container", "task": "t", "node": "w1", "action": action}
+        record(t, "w1", "engine.container", task="t", action=action)
         for t, action in ((0.5, "create"), (1.0, "start"), (4.0, "die"))
     ]
-    spans = measure_spans(sorted([ASSIGNED, other, *container], key=lambda record: record["t"]))
+    spans = measure_spans(
+        sorted([assigned(0.0, "running"), other, *container], key=lambda entry: entry.t)
+    )
     assert [span.seconds for span in spans if span.quantity == "exit"] == exits
 
 

@@ -116,6 +116,7 @@ class SimulatedClient:
         return Outcome(
             error=NO_ENTRY,
             cause=NO_ENTRY if self.balancer is None else ALL_DROPPED,
+            culprit=None if self.balancer is None else "balancer",
             callee=callee,
             is_callee_down=self.servers.is_down(callee, Route()),
             sent=self.servers.world.now,

@@ -8,8 +8,8 @@ from typing import Literal, NamedTuple, Protocol, TypeAlias
 from simswarm.swarm.base.time import Duration, Instant
 
 Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
-Culprit: TypeAlias = Literal["entry_down", "target_down", "ended", "starting"]
-"""The causes of a failure whose beginning the trace can date: a node or the task's container."""
+Culprit: TypeAlias = Literal["entry_down", "target_down", "ended", "starting", "balancer"]
+"""The causes of a failure that reports explain further; see `request.call` in the trace format."""
 BY_PORT: tuple[Via, ...] = ("ingress", "host")
 """The `Via` values that use a published port; they are named after the publish modes."""
 RESPONSE_SIZE = 4096
@@ -100,7 +100,7 @@ class Outcome(NamedTuple):
     calls: tuple[Outcome, ...] = ()
     """The task's downstream calls: all if the request is traced, otherwise only the last."""
     culprit: Culprit | None = None
-    """The kind of `cause`, if the state of a node or of the task's container is the cause."""
+    """The kind of `cause`, if it is one that reports explain further."""
 
     def build_step(self, *, with_calls: bool) -> tuple[object, ...]:
         """Return the values for the execution digest. `culprit` only repeats `cause`."""
