@@ -102,7 +102,7 @@ class Outcome:
     recorded_steps: tuple[StepRecord, ...] = ()
     """Descriptions of the steps that were requested."""
     cause: str = ""
-    """What distinguishes the violation from others of its invariant, such as an exception."""
+    """The kind of violation, such as an exception's type, if the invariant has several."""
     exceptions: dict[tuple[str, str], int] = field(default_factory=dict)
     """The counts of a lab program's non-fatal exceptions, by cause and description."""
     shared_packages: tuple[str, ...] = ()
