@@ -15,7 +15,7 @@ from simswarm.worlds.sim.world import World
 
 @dataclass(frozen=True, slots=True)
 class RunFacts:
-    """What is known about a run so far."""
+    """The facts about a run so far."""
 
     scenario: Scenario
     world: World
@@ -28,4 +28,4 @@ class RunFacts:
     end: Instant | None
     """The end of the scenario, before any wait for requests; None until the run has ended."""
     unsettled_gossip: str | None
-    """What gossip still lacked when the scenario began; None if it had settled."""
+    """The state that gossip still lacked when the scenario began; None if it had settled."""
