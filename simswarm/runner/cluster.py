@@ -11,7 +11,8 @@ run. Users' own processes run in `env`.
 
 Invariants:
     I1. The same calls with the same seed give the same digest.
-    I2. `now` ignores the nanoseconds by which the runner separates consecutive events.
+    I2. `now` ignores the nanoseconds by which the runner separates consecutive events. The
+        runner stays ahead by their sum, so `advance(5)` covers a full 5 s after the last action.
 """
 
 from __future__ import annotations
@@ -247,7 +248,9 @@ class Cluster:
         self._env.require_outside_process("advance(…)", "use `yield swarm.env.timeout(SECONDS)`")
         if until == "converged":
             try:
-                self._wait_until_converged(parse_duration_argument("10m" if span is None else span))
+                timeout = parse_duration_argument("10m" if span is None else span)
+                for pause in self._runner.wait_until_converged(timeout, STEP):
+                    self._advance_to(self._time + pause)
             except NotConverged:
                 self._raise_if_action_failed()  # It may be the cause.
                 raise
@@ -277,15 +280,9 @@ class Cluster:
         self._env.advance_to(to)
 
     def _advance_simulation_to(self, to: Instant) -> None:
-        self._time = max(self._time, to)
-        if to > self._runner.end:
-            self._runner.advance(to)
-
-    def _wait_until_converged(self, limit: Duration) -> None:
-        deadline = self._time + limit
-        self._advance_to(self._time + STEP)  # let the last action take effect first
-        for time in self._runner.wait_until_converged(deadline, STEP):
-            self._advance_to(time)
+        if to > self._time:
+            self._runner.advance(self._runner.end + to - self._time)
+            self._time = to
 
     # ── docker commands ──────────────────────────────────────────────────────────────────────
 
@@ -628,7 +625,7 @@ class Cluster:
         warn_of_private_files(self.file_warnings)
         scenario = self._runner.scenario
         result = {
-            "simulated_seconds": self.now,
+            "simulated_seconds": self._runner.end / 1e9,
             "model": serialize_model_notes(scenario, self._runner.assumptions()),
             "verdict": "fail" if self.violations else None,
             "invariants": [serialize_invariant(invariant) for invariant in self._runner.invariants],

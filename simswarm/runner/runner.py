@@ -688,24 +688,26 @@ class ScenarioRunner:
         while world.t <= self.end or world.env.next_due() <= world.now:
             self.advance(world.t)
 
-    def wait_until_converged(self, deadline: Instant, step: Duration) -> Iterator[Instant]:
-        """Yield the times to which the caller must advance the clock until the swarm has converged.
+    def wait_until_converged(self, timeout: Duration, step: Duration) -> Iterator[Duration]:
+        """Yield durations by which the caller must advance the clock until the swarm has converged.
 
         Args:
-            deadline: The time at which to give up.
+            timeout: The longest time to wait, in nanoseconds.
             step: The shortest interval between two checks, in nanoseconds. The longest is 1 s.
 
         Raises:
-            NotConverged: The deadline has passed.
+            NotConverged: The timeout has expired.
         """
         convergence, patches = self.simulation.convergence, self.simulation.actions.patches
+        deadline = self.end + timeout
+        yield step  # Let the last action take effect first.
         while patches.under_way or not convergence.is_stable(self.end):
             if self.end >= deadline:
                 why = "a patch is still in progress" if patches.under_way else ""
                 raise NotConverged(f"not converged: {why or convergence.explain_unconverged()}")
             confirmed = convergence.get_confirmation_time()
             remaining = SECOND if confirmed is None else confirmed - self.end
-            yield min(deadline, self.end + max(step, min(remaining, SECOND)))
+            yield min(deadline - self.end, max(step, min(remaining, SECOND)))
 
     def recording(
         self, overrides: Mapping[str, Any] | None = None, *, has_digest: bool = True

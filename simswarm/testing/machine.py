@@ -37,7 +37,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.runner.runner import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import MILLISECOND, format_duration
+from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.model.objects import TaskState
 from simswarm.swarm.model.specs import Replicated
 from simswarm.testing.cluster import ClusterUnderTest
@@ -423,7 +423,7 @@ class SwarmMachine(RuleBasedStateMachine):
                 raise CheckFailed(f"within {self.settle} {since}: {self._not_converged}")
 
     def _wait_for_convergence(self) -> bool:
-        since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)
+        since = format_duration(round(self.swarm.now * SECOND))
         self._expect = [{"converged": {"after": since, "within": self.settle}}]
         self._not_converged = ""
         try:

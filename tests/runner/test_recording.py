@@ -78,7 +78,7 @@ def test_events_have_nanoseconds_of_their_own_that_the_clock_ignores():
     swarm.advance(4)
     swarm.crash("w1")
     assert swarm.advance(0.0001) == 5.0001
-    assert [event["at"] for event in swarm.events] == ["1s1ns", "1s2ns", "5s1ns"]
+    assert [event["at"] for event in swarm.events] == ["1s1ns", "1s2ns", "5s3ns"]
 
 
 def test_an_action_that_the_swarm_does_not_support_leaves_no_trace():

@@ -17,7 +17,7 @@ pytest_plugins = ["pytester"]
         ({"crash": {"target": "m1", "at_effect": 100_000}}, "never reached effect"),
         ({"pause": "w1"}, "w1 is down"),
         ({"crash": "random(workers)"}, "every target was down already"),
-        ({"demote": "m1"}, "had not finished"),
+        ({"drain": "m1"}, "had not finished"),
         ({"docker": "network create -d overlay x"}, "had not finished"),
     ],
 )

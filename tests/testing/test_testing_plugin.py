@@ -219,7 +219,7 @@ def test_runs_are_not_shared_between_tests(house):
 @pytest.mark.slow
 def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house):
     path, again, look = house.three("test_web")
-    assert "crash: {target: leader}" in (house.folder / path).read_text()
+    assert "crash: leader" in (house.folder / path).read_text()
     assert shell(house.folder, f"simswarm run {path}").returncode == 0  # the assertion is pytest's
     repeated = shell(house.folder, again)
     assert repeated.returncode == 1

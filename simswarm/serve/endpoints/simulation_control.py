@@ -95,11 +95,9 @@ async def advance_until_converged(session: Session, timeout: Duration) -> None:
     Raises:
         ApiError: The swarm has not converged within `timeout` nanoseconds of simulated time.
     """
-    deadline = session.now + timeout
-    await session.advance(SECOND)  # Let the last action take effect first.
     try:
-        for time in session.runner.wait_until_converged(deadline, SECOND):
-            await session.advance(time - session.now)
+        for span in session.runner.wait_until_converged(timeout, SECOND):
+            await session.advance(span)
     except NotConverged as error:
         raise ApiError(409, error.message) from None
 
