@@ -118,6 +118,8 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
         kind, t = record.kind, record.seconds
         if kind == "call":
             line = record.get("method")
+            if line is None:  # `shlex.split(None)` would read standard input.
+                raise ValueError("a call has no method")
             began = tried.setdefault(line, round(t - float(record.get("duration") or 0), 6))
             if not record.get("error"):
                 del tried[line]
