@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.values import Value, replace
 
 MAX_VIOLATIONS = 20
 """Maximum number of violations recorded per invariant."""
@@ -27,6 +27,8 @@ class Violation(Value, frozen=True):
 
     at: Instant
     message: str
+    entry: int | None = None
+    """The index of the Raft log entry that the violation concerns, if there is one."""
 
     def __str__(self) -> str:
         return f"{self.message} ({self.at / 1e9:.3f} s)"
@@ -58,14 +60,14 @@ class Invariant:
         self.announce: Announce | None = None
         """Callback that is invoked for every recorded violation."""
 
-    def fail(self, message: str) -> None:
+    def fail(self, message: str, entry: int | None = None) -> None:
         """Record a violation at the current time, unless the invariant is muted."""
         if self.muted:
             return
         if len(self.violations) >= MAX_VIOLATIONS:
             self.suppressed += 1
             return
-        violation = Violation(self.clock() - self._origin, message)
+        violation = Violation(self.clock() - self._origin, message, entry)
         self.violations.append(violation)
         if self.announce is not None:
             self.announce(self, violation)
@@ -77,7 +79,7 @@ class Invariant:
         """
         self._origin += delay
         self.violations = [
-            Violation(violation.at - delay, violation.message) for violation in self.violations
+            replace(violation, at=violation.at - delay) for violation in self.violations
         ]
 
     def on_deadline(self, key: str) -> None:

@@ -123,6 +123,7 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     The output includes the faults that are necessary for the failure.
     """
     from simswarm.cli import show
+    from simswarm.hunt.result import HuntRun
 
     finished_run = rerun_counterexample(counterexample, path)
     page = None if path is None else save_page(finished_run, path)
@@ -131,14 +132,13 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
         print_detail(line)
     print_detail()
     show.print_run_story(finished_run.story_lines())
-    if finished_run.scenario.hunt is not None:
+    if isinstance(finished_run, HuntRun):
         from simswarm.report.viewer.narrative import Transcript, narrate
         from simswarm.report.viewer.raft_trace import extract_raft_steps
 
         # Only the recording has the full trace, with every message.
-        steps = narrate(
-            Transcript(extract_raft_steps(finished_run.recording().records)), counterexample.message
-        )
+        transcript = Transcript(extract_raft_steps(finished_run.recording().records))
+        steps = narrate(transcript, finished_run.outcome.entry, finished_run.outcome.values)
         for line in ("steps of the Raft members", *steps, ""):
             print_detail(line, wrap=False)
     show.print_verdicts(finished_run)

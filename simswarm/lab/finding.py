@@ -165,7 +165,7 @@ class Finding:
             return
         if steps := self.transcript.steps:
             yield f"what happened (the HTML report shows all {len(steps):,} steps)"
-            yield from narrate(self.transcript, self.outcome.message)
+            yield from narrate(self.transcript, self.outcome.entry, self.outcome.values)
         yield "as a test"
         yield from (f"  {line}".rstrip() for line in self.as_test().splitlines())
 

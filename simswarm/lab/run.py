@@ -157,6 +157,7 @@ def _check_output_types(history: Sequence[Operation]) -> None:
                 f"a cas must return True or False, not {operation.output!r} "
                 f"(client {operation.client}, new value {operation.input[1]!r})",
                 operation,
+                values=(operation.output, operation.input[1]),
             )
         if operation.op == READ and not isinstance(operation.output, str | None):
             raise InvariantViolated(
@@ -174,7 +175,7 @@ def _check_exactly_once(history: Sequence[Operation]) -> None:
             if (read.output or "").count(piece.input) > 1:
                 message = f"client {read.client} read {read.output!r}: the append of "
                 message += f"{piece.input!r} took effect twice"
-                raise InvariantViolated(ONCE, message, read)
+                raise InvariantViolated(ONCE, message, read, values=(read.output, piece.input))
 
 
 def _check_no_lost_writes(history: Sequence[Operation]) -> None:
@@ -195,7 +196,9 @@ def _check_no_lost_writes(history: Sequence[Operation]) -> None:
                     f"{acknowledged.client}, but is missing from a later read: {read.output!r}"
                 )
                 message += "; either it was lost, or the read was stale"
-                raise InvariantViolated(KEPT, message, read)
+                raise InvariantViolated(
+                    KEPT, message, read, values=(acknowledged.input, read.output)
+                )
 
 
 def _may_overwrite(other_operation: Operation, acknowledged_write: Operation) -> bool:

@@ -97,4 +97,4 @@ class SharingChecker:
                     message = f"{name} returned {output!r:.200}, which it can't have received "
                     message += "in a request, message or saved record; look for state that is "
                     message += "shared through a class, module or file"
-                    raise InvariantViolated("members share no state", message)
+                    raise InvariantViolated("members share no state", message, values=[output])

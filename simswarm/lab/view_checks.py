@@ -110,11 +110,11 @@ class ViewChecker:
         return self._last_views.get(name, EMPTY_VIEW).term
 
     def _on_violation(self, invariant: Invariant, violation: Violation) -> None:
-        self._raise_violation(invariant.name, violation.message)
+        self._raise_violation(invariant.name, violation.message, violation.entry)
 
-    def _raise_violation(self, invariant: str, message: str) -> None:
+    def _raise_violation(self, invariant: str, message: str, entry: int | None = None) -> None:
         if invariant not in self._ignore:
-            raise InvariantViolated(invariant, message)
+            raise InvariantViolated(invariant, message, entry=entry)
 
     def _check_view(self, host: Host) -> None:
         node, name = host.node, host.name
@@ -165,7 +165,7 @@ class ViewChecker:
         safety, first, log, old = self._safety, view.first, view.log, before.log
         if first - 1 > safety.committed and not self._has_gaps:
             message = f"{name} has a snapshot up to entry {first - 1}, which is not committed"
-            self._raise_violation("state machine safety", message)
+            self._raise_violation("state machine safety", message, first - 1)
         grows = first == before.first and log[: len(old)] == old
         mode, new = (WriteMode.APPEND, log[len(old) :]) if grows else (WriteMode.REPLACE, log)
         entries = [_make_hashable(name, entry) for entry in new]
@@ -202,6 +202,7 @@ class ViewChecker:
                     f"{name} leads term {view.term} and commits entry {view.committed} of term "
                     f"{term} by counting replicas; that is safe only for entries of its own term "
                     "(figure 8)",
+                    view.committed,
                 )
 
     def _find_possible_holders(self, unknown: Collection[str]) -> list[str]:
@@ -225,7 +226,7 @@ class ViewChecker:
             bound = "only" if holders == self._find_possible_holders(()) else "at most"
             message = f"{name} committed entry {self._safety.committed} while {bound} "
             message += f"{len(holders)} of {members} members stored it"
-            self._raise_violation("committed entries are durable", message)
+            self._raise_violation("committed entries are durable", message, self._safety.committed)
 
     def _check_majority_has_committed_entries(self, cause: str) -> None:
         """Check that a majority still has all committed entries."""
@@ -234,7 +235,7 @@ class ViewChecker:
         if 2 * len(holders) <= len(self._last_views):
             left = f"only on {', '.join(holders)}" if holders else "on no member"
             message = f"{cause}, and the committed entry {index} is now stored {left}"
-            self._raise_violation("committed entries are durable", message)
+            self._raise_violation("committed entries are durable", message, index)
 
 
 def _is_leader_in_both_views(before: View, view: View) -> bool:

@@ -147,13 +147,13 @@ class DurableBeforeAcknowledged(Invariant):
         offset = reply.index - disk.floor - 1
         if offset >= len(disk.entries):
             self._report_not_durable(
-                manager, f"acknowledged entry {reply.index}, which it never wrote"
+                manager, f"acknowledged entry {reply.index}, which it never wrote", reply.index
             )
             return
         written_by = disk.entries[offset] if offset >= 0 else disk.snapshot_token
         if written_by > disk.durable and written_by > send.after:
             self._report_not_durable(
-                manager, f"acknowledged entry {reply.index} before it was durable"
+                manager, f"acknowledged entry {reply.index} before it was durable", reply.index
             )
 
     def _check_ballot(
@@ -176,5 +176,5 @@ class DurableBeforeAcknowledged(Invariant):
         elif disk.hard_token > durable_token:
             self._report_not_durable(manager, f"sent its vote in term {term} before it was durable")
 
-    def _report_not_durable(self, manager: str, description: str) -> None:
-        self.fail(f"{manager} {description}")
+    def _report_not_durable(self, manager: str, description: str, entry: int | None = None) -> None:
+        self.fail(f"{manager} {description}", entry)

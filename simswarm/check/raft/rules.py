@@ -227,8 +227,8 @@ class RaftRules:
 
     # ── rules ────────────────────────────────────────────────────────────────────────────────
 
-    def _report_violation(self, rule: str, message: str) -> None:
-        self._rules[rule].fail(message)
+    def _report_violation(self, rule: str, message: str, entry: Index | None = None) -> None:
+        self._rules[rule].fail(message, entry)
 
     def _report_wrong_match_index(
         self, member: TrackedMember, source: str, match: Index, detail: str
@@ -273,13 +273,13 @@ class RaftRules:
             return
         if led_term == 0:
             message = f"{member.name} committed entry {index}, which no leader has committed"
-            self._report_violation("log indexes never decrease", message)
+            self._report_violation("log indexes never decrease", message, index)
             return
         self._rules["commits need a current-term entry"].checked += 1
         if (entry_term := raft.log.term_at(index)) != led_term:
             message = f"{member.name}, leader of term {led_term}, committed entry {index}"
             self._report_violation(
-                "commits need a current-term entry", f"{message} of term {entry_term}"
+                "commits need a current-term entry", f"{message} of term {entry_term}", index
             )
         self._rules["committed entries are durable"].checked += 1
         now, before = raft.membership, member.membership or raft.membership
@@ -301,7 +301,7 @@ class RaftRules:
             message = (
                 f"{member.name} committed entry {index} without a quorum (durable on: {where})"
             )
-            self._report_violation("committed entries are durable", message)
+            self._report_violation("committed entries are durable", message, index)
 
     def _find_durable_voters(self, membership: Membership, index: Index) -> list[RaftID]:
         """Return the voters that have durably stored the committed entries up to `index`."""
@@ -345,7 +345,7 @@ class RaftRules:
         first, other = self._snapshots.setdefault(snapshot.index, (digest, member.name))
         if digest != first:
             message = f"{member.name}'s snapshot of entry {snapshot.index} differs from {other}'s"
-            self._report_violation("snapshots match the log", message)
+            self._report_violation("snapshots match the log", message, snapshot.index)
 
     def _get_member_name(self, raft_id: RaftID) -> str:
         return self._names.get(raft_id, f"raft {raft_id}")

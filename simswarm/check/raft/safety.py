@@ -255,9 +255,8 @@ class RaftSafety:
                 continue
             offset = entry.index - log.floor - 1
             if offset > len(chain):
-                self.matching.fail(
-                    f"{log.name} wrote entry {entry.index}, but its log ends at {log.last}"
-                )
+                message = f"{log.name} wrote entry {entry.index}, but its log ends at {log.last}"
+                self.matching.fail(message, entry.index)
                 return
             if offset < 0:
                 # The entry is part of the snapshot; the write has replaced everything after it.
@@ -275,7 +274,8 @@ class RaftSafety:
         if first != value:
             self.matching.fail(
                 f"{log.name}'s log diverges from another log, although both contain entry "
-                f"{entry.index} of term {entry.term}"
+                f"{entry.index} of term {entry.term}",
+                entry.index,
             )
 
     def _reset_to_snapshot(self, log: TrackedLog, start: SnapshotHeader) -> None:
@@ -290,7 +290,9 @@ class RaftSafety:
         self.machines.checked += 1
         if self._entry_hashes.get((index, start.term), log.base) != log.base:
             message = f"{log.name} has a snapshot up to entry {index} of term {start.term}"
-            self.machines.fail(f"{message}, but a different entry is committed at that index")
+            self.machines.fail(
+                f"{message}, but a different entry is committed at that index", index
+            )
 
     def _check_commit(self, log: TrackedLog, commit: Index, term: Term) -> None:
         """Check that a manager's new commit index agrees with the entries already committed."""
@@ -309,7 +311,7 @@ class RaftSafety:
             index = _find_first_difference(log, committed, known)
             self._record_lost_entries(index, known)
             message = f"{log.name} overwrote the committed entry {index} with a different entry"
-            self.machines.fail(message)
+            self.machines.fail(message, index)
             return
         if commit > len(committed):
             committed.extend(log.chain[len(committed) - log.floor : commit - log.floor])
@@ -337,7 +339,7 @@ class RaftSafety:
         index = _find_first_difference(log, self._committed, upto)
         self._record_lost_entries(index, upto)
         message = f"{log.name} became leader in term {term} without the committed entry {index}"
-        self.completeness.fail(message)
+        self.completeness.fail(message, index)
 
 
 def _filter_valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:

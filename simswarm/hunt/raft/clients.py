@@ -244,9 +244,8 @@ class Clients:
             role = "read-only client" if command.client in self.read_only else "client"
             status = "committed" if is_committed else "acknowledged to a client"
             values = command.op, role, command.client, response.index, min_index, status
-            self.checks.require(
-                "reads see acknowledged writes", response.index >= min_index, text, *values
-            )
+            rule, holds = "reads see acknowledged writes", response.index >= min_index
+            self.checks.require(rule, holds, text, *values, entry=response.index)
         self.acknowledged = max(self.acknowledged, response.index)
 
     def record_completed(self, command: Command, response: Done) -> None:
@@ -308,7 +307,9 @@ def check_linearizable(history: Sequence[Operation]) -> bool:
         window = verdict.window.operations if verdict.window else ()
         with_output = [operation for operation in window if operation.op in (READ, "cas")]
         last = max(with_output, key=lambda operation: operation.end or 0, default=None)
-        raise InvariantViolated("linearizable", _describe_linearizability_violation(verdict), last)
+        message = _describe_linearizability_violation(verdict)
+        values = (value for operation in window for value in _list_values(operation))
+        raise InvariantViolated("linearizable", message, last, values=values)
     return verdict.result == "linearizable"
 
 
@@ -318,6 +319,11 @@ def _describe_linearizability_violation(verdict: Verdict) -> str:
         return "the client history has no valid linearization"
     texts = "; ".join(_format_operation(operation) for operation in window.operations)
     return f"the operations on {window.key} have no valid linearization: {texts}"
+
+
+def _list_values(operation: Operation) -> list[object]:
+    inputs = operation.input if operation.op == "cas" else [operation.input]
+    return [*inputs, operation.output]
 
 
 def _format_operation(operation: Operation) -> str:

@@ -316,7 +316,8 @@ class Oracles:
         if raft.role is not Role.LEADER or raft.term != term:
             holds = entry.index <= self._ends.get(term, 0)
             text = "{} wrote entry {} of term {}, which the leader of that term never created"
-            self._require("entries come from leaders", holds, text, state.name, entry.index, term)
+            rule = "entries come from leaders"
+            self._require(rule, holds, text, state.name, entry.index, term, entry=entry.index)
 
     def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
         """Check that a non-voting member doesn't start an election when its timer expires."""
@@ -333,7 +334,9 @@ class Oracles:
             "durable index is correct",
             "{} considers entry {} durable, but the log on its disk ends at entry {}",
         )
-        self._require(rule, believed <= durable, text, state.name, believed, durable)
+        self._require(
+            rule, believed <= durable, text, state.name, believed, durable, entry=believed
+        )
 
     def _check_follower_progress(self, state: MemberState, delivery: Deliver) -> None:
         """Compare the progress that a leader has recorded with the follower's log."""
@@ -410,21 +413,21 @@ class Oracles:
             changes = changes or entry.kind is EntryKind.CONFIG
             if index == len(effects):
                 reference.apply(entry)
-                self._require(
-                    "exactly once", not reference.duplicate_effect, "{}", reference.duplicate_effect
-                )
+                duplicate, first = reference.duplicate_effect, reference.first_effect
+                self._require("exactly once", not duplicate, "{}", duplicate, entry=first)
                 if entry.kind is EntryKind.CONFIG:
                     self._count_membership_change(entry)
             rule = "applied entries match the log"
             if index >= len(effects):
-                violated(
-                    rule,
-                    f"{name} applied entry {index} before any member applied entry {len(effects)}",
+                text = (
+                    f"{name} applied entry {index} before any member applied entry {len(effects)}"
                 )
+                violated(rule, text, index)
             _, expected, expected_output = effects[index]
             holds = value == expected and output == expected_output
             text = "{} applied entry {} with value {!r} and output {!r}; expected {!r} and {!r}"
-            self._require(rule, holds, text, name, index, value, output, expected, expected_output)
+            values = value, output, expected, expected_output
+            self._require(rule, holds, text, name, index, *values, entry=index, values=values)
         return changes
 
     def _count_membership_change(self, entry: Entry) -> None:
@@ -456,7 +459,7 @@ class Oracles:
         self.count("snapshot installed")
         node, rule = state.node, "snapshots match the log"
         text = "{} installed a snapshot at entry {}, which no member has applied"
-        self._require(rule, index <= self.reference.index, text, state.name, index)
+        self._require(rule, index <= self.reference.index, text, state.name, index, entry=index)
         if not node.applied:
             holds = node.registers.snapshot() == self.reference.snapshot(index)
             text = "{}'s state after installing snapshot {} doesn't match the committed log"
@@ -471,25 +474,20 @@ class Oracles:
         if state.node.wal.is_deferring and index <= self.safety.committed:
             has_entry = self.safety.has_committed_prefix(state.name, index)
             text = "{} already has entry {}, but discards its log for a snapshot at that index"
-            self._require("snapshots retain later entries", not has_entry, text, state.name, index)
+            rule = "snapshots retain later entries"
+            self._require(rule, not has_entry, text, state.name, index, entry=index)
         if index > reference.index:
             return  # the snapshot is checked later, when it is installed
         self.count("snapshot made")
         rule, at = "snapshots match the log", f"{state.name}'s snapshot of entry {index}"
         expected = reference.config_at(index)
         configs = format_config(snapshot.membership), format_config(expected)
-        self._require(
-            rule,
-            snapshot.membership == expected,
-            "{} has the configuration {}; expected {}",
-            at,
-            *configs,
-        )
+        text = "{} has the configuration {}; expected {}"
+        self._require(rule, snapshot.membership == expected, text, at, *configs, entry=index)
         if (by_log := reference.snapshot(index)) is not None:
             holds = by_log == decode_snapshot_content(snapshot.data).state
-            self._require(
-                rule, holds, "{} doesn't match the state that the committed log produces", at
-            )
+            text = "{} doesn't match the state that the committed log produces"
+            self._require(rule, holds, text, at, entry=index)
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────
 
@@ -505,7 +503,7 @@ class Oracles:
             format_config(raft.membership),
             format_config(expected),
         )
-        self._require(rule, raft.membership == expected, text, *values)
+        self._require(rule, raft.membership == expected, text, *values, entry=raft.log.applied)
 
     def _check_proposed_membership_change(self, state: MemberState) -> None:
         """Check the preconditions of a membership change, if the leader has just proposed one."""

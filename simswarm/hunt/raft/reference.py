@@ -50,6 +50,8 @@ class ReferenceModel:
         """The configurations, each with the index from which it applies."""
         self.duplicate_effect = ""
         """Describes a command that took effect twice; empty if there is none."""
+        self.first_effect: int | None = None
+        """The index of the entry at which that command first took effect."""
         self.repeated = self.ended = 0
         """The numbers of duplicate commands, and of commands whose session had expired."""
         self._values: dict[str, str] = {}
@@ -135,6 +137,7 @@ class ReferenceModel:
         if first != index:
             what = f"command {command.number} of client {command.client}"
             self.duplicate_effect = f"{what} took effect at entry {first} and at entry {index}"
+            self.first_effect = first
 
     def _encode_state(self, index: int) -> bytes:
         sessions = tuple(

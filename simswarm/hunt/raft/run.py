@@ -94,6 +94,10 @@ class Outcome:
     """The trace, if it was requested."""
     wrong_response: Operation | None = None
     """The client operation that exposes a linearizability violation, if there is one."""
+    entry: int | None = None
+    """The index of the log entry that the violation concerns, if there is one."""
+    values: tuple[str, ...] = ()
+    """The register values that the violation concerns."""
     checked: dict[str, int] = field(default_factory=dict)
     """The number of times that each invariant was checked."""
     members: dict[str, RaftProgress] = field(default_factory=dict)
@@ -191,6 +195,8 @@ class Trial:
             counters=self.collect_counters(),
             records=tuple(world.trace) if keep_trace else (),
             wrong_response=violation.wrong_response,
+            entry=violation.entry,
+            values=violation.values,
             cause=violation.cause,
             missed_faults=missed,
         )

@@ -5,6 +5,7 @@ The invariants are checked in `oracles.py`, `recovery.py` and `clients.py`.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NoReturn
 
 from simswarm.check.history import Operation
@@ -21,12 +22,16 @@ class InvariantViolated(Exception):
         wrong_response: Operation | None = None,
         *,
         cause: str = "",
+        entry: int | None = None,
+        values: Iterable[object] = (),
     ) -> None:
         super().__init__(f"{invariant}: {message}")
         self.invariant = invariant
         self.message = message
         self.wrong_response = wrong_response
         self.cause = cause
+        self.entry = entry
+        self.values = tuple(value for value in values if isinstance(value, str) and value)
 
 
 class Checks:
@@ -40,24 +45,35 @@ class Checks:
         for invariant in invariants:
             self.counts[invariant] += 1
 
-    def require(self, invariant: str, holds: bool, message: str, *values: object) -> None:
+    def require(
+        self,
+        invariant: str,
+        holds: bool,
+        message: str,
+        *arguments: object,
+        entry: int | None = None,
+        values: Iterable[object] = (),
+    ) -> None:
         """Count a check of an invariant, and raise if it failed.
 
-        `message` is a format string with a `{}` for each of the `values`.
+        `message` is a format string with a `{}` for each of the `arguments`. `entry` and
+        `values` are the log index and the register values that the check concerns.
 
         Raises:
             InvariantViolated: `holds` is False.
         """
         self.counts[invariant] += 1
         if not holds:
-            raise InvariantViolated(invariant, message.format(*values))
+            raise InvariantViolated(
+                invariant, message.format(*arguments), entry=entry, values=values
+            )
 
 
-def violated(invariant: str, message: str) -> NoReturn:
+def violated(invariant: str, message: str, entry: int | None = None) -> NoReturn:
     """Raise `InvariantViolated` for the named invariant."""
-    raise InvariantViolated(invariant, message)
+    raise InvariantViolated(invariant, message, entry=entry)
 
 
 def raise_violation(invariant: Invariant, violation: Violation) -> None:
     """Raise `InvariantViolated` for a violation that an invariant checker has reported."""
-    raise InvariantViolated(invariant.name, violation.message)
+    raise InvariantViolated(invariant.name, violation.message, entry=violation.entry)

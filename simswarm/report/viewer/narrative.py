@@ -7,7 +7,6 @@ other steps too.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -37,24 +36,32 @@ class Transcript:
     """The index of the step that shows the violation, if the run continued after it."""
 
 
-def narrate(transcript: Transcript, violation: str) -> Iterator[str]:
-    """Yield the lines of a run's summary. `violation` is the violated invariant's message."""
+def narrate(transcript: Transcript, entry: int | None, values: Sequence[str]) -> Iterator[str]:
+    """Yield the lines of a run's summary.
+
+    Args:
+        transcript: The run's steps.
+        entry: The index of the log entry that the violation concerns, or None.
+        values: The register values that the violation concerns.
+    """
     for line in (
-        *_format_steps(transcript, violation),
+        *_format_steps(transcript, entry, values),
         "in the end",
         *_format_final_states(transcript),
     ):
         yield line if len(line) <= MAX_WIDTH else line[: MAX_WIDTH - 1] + "…"
 
 
-def _format_steps(transcript: Transcript, violation: str) -> Iterator[str]:
+def _format_steps(
+    transcript: Transcript, entry: int | None, values: Sequence[str]
+) -> Iterator[str]:
     steps = transcript.steps
     changes = describe_state_changes(steps)
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
     end = len(steps) if transcript.violating_step is None else transcript.violating_step + 1
-    for number in sorted({*_select_steps(steps[:end], violation), *transcript.highlights}):
+    for number in sorted({*_select_steps(steps[:end], entry, values), *transcript.highlights}):
         step, skipped, shown = steps[number], number - shown - 1, number
         if skipped:
             yield f"{'…':>10} {skipped} {'step' if skipped == 1 else 'steps'}"
@@ -75,10 +82,8 @@ def _format_steps(transcript: Transcript, violation: str) -> Iterator[str]:
         yield f"{'…':>10} {later} more {'step' if later == 1 else 'steps'}"
 
 
-def _select_steps(steps: Sequence[Step], violation: str) -> list[int]:
+def _select_steps(steps: Sequence[Step], entry: int | None, values: Sequence[str]) -> list[int]:
     """Return the indexes of the steps to include in the summary."""
-    entry = re.search(r"entry (\d{1,15})", violation)
-    values = re.findall(r"'[^']+'", violation)
     states: dict[str, NodeState] = {}
     milestones, related, active = [], [], []
     for number, step in enumerate(steps):
@@ -86,10 +91,9 @@ def _select_steps(steps: Sequence[Step], violation: str) -> list[int]:
         after = states[step.node] = step.state or before
         if step.fault or (step.t and _is_milestone_step(before, after)):
             milestones.append(number)
-        if any(value in step.full_text for value in values) or (
-            entry
-            and _get_log_entry_status(before, int(entry[1]))
-            != _get_log_entry_status(after, int(entry[1]))
+        if any(repr(value) in step.full_text for value in values) or (
+            entry is not None
+            and _get_log_entry_status(before, entry) != _get_log_entry_status(after, entry)
         ):
             related.append(number)
         if step.sent or step.state or step.notable or step.received is not None:
