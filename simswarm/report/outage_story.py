@@ -9,14 +9,16 @@ A single request is explained in `request.py`.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
 from simswarm.report.failure_causes import describe_cause
 from simswarm.report.history import RunHistory
 from simswarm.report.outage_times import OutageDater
+from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.traffic import Flow, list_flow_names
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
@@ -63,6 +65,7 @@ class OutageNarrator:
         self._history = history
         self._scenario = scenario
         self._dater = OutageDater(scenario)
+        self._unnamed_flows = dict(_describe_unnamed_flows(scenario.traffic if scenario else ()))
         self._reported_causes: defaultdict[str, list[str]] = defaultdict(list)
         """Maps each flow to the causes already reported for its current outage, in order."""
         self._failures: defaultdict[str, Counter[str]] = defaultdict(Counter)
@@ -99,7 +102,8 @@ class OutageNarrator:
             # Even during an outage, the failures of a slow flow are one interval apart.
             quiet_time = max(MIN_QUIET_TIME, 2 * self._dater.get_request_interval(flow))
             if end - failure.t >= quiet_time:
-                text = f"no {_describe_flow(failure)} have failed since {failure.t / SECOND:.1f}s"
+                requests = self._describe_flow(failure)
+                text = f"no {requests} have failed since {failure.t / SECOND:.1f}s"
                 self._add_line(end, f"{text}, but a recovery isn't confirmed", "")
         self._last_failures.clear()
 
@@ -119,7 +123,7 @@ class OutageNarrator:
             why = error if cause == error else f"{cause} ({reword_error(error)})"
             if record.get("culprit") == "balancer":
                 why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
-            self._add_line(since, f"{_describe_flow(record)} fail: {why}", "")
+            self._add_line(since, f"{self._describe_flow(record)} fail: {why}", "")
 
     def _report_recovery(self, record: TraceRecord, at: Instant) -> None:
         flow = record.get("flow")
@@ -134,7 +138,7 @@ class OutageNarrator:
             if count > failures[reported[0]]:
                 summary += f"; most frequent cause ({count}): {main_cause}"
         self._last_failures.pop(flow, None)
-        text = f"{_describe_flow(record)} succeed again: {summary}"
+        text = f"{self._describe_flow(record)} succeed again: {summary}"
         self._recoveries[flow] = _Recovery(at, text, began, failed, failures, reported)
         self._add_line(at, text, "")
 
@@ -149,6 +153,15 @@ class OutageNarrator:
             self._failures[flow].update(last.failures)
             self._reported_causes[flow] = [*last.reported_causes, cause]
 
+    def _describe_flow(self, record: TraceRecord) -> str:
+        """Return a readable name for a traffic flow, such as `requests to web via vip`."""
+        flow, service = str(record.get("flow")), record.get("service")
+        if flow in self._unnamed_flows:
+            return self._unnamed_flows[flow]
+        if flow == service:
+            return f"requests to {service}"
+        return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"
+
 
 def _describe_failed_requests(failed: int, duration: float, length: Duration) -> str:
     """Describe the failed requests, sent within `duration` seconds, of an outage of `length`."""
@@ -159,11 +172,9 @@ def _describe_failed_requests(failed: int, duration: float, length: Duration) ->
     return f"{failed} failed within {duration:.1f} s"
 
 
-def _describe_flow(record: TraceRecord) -> str:
-    """Return a readable name for a traffic flow, such as `requests to web via vip`."""
-    flow, service = str(record.get("flow")), record.get("service")
-    if " via " in flow:  # the default name
-        return f"requests to {flow.removesuffix(' via ingress')}"
-    if flow == service:
-        return f"requests to {service}"
-    return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"
+def _describe_unnamed_flows(flows: Sequence[Flow]) -> Iterator[tuple[str, str]]:
+    """Yield the generated name of each flow that has none, and a phrase for its requests."""
+    for name, flow in zip(list_flow_names(flows), flows, strict=True):
+        if not flow.name:
+            is_usual = flow.via == "ingress" and [name] == list_flow_names([flow])  # not numbered
+            yield name, f"requests to {serialize_target(flow.to) if is_usual else name}"
