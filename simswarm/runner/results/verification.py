@@ -7,7 +7,6 @@ the stored digest.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from itertools import zip_longest
 
@@ -25,7 +24,6 @@ _NOT_REPEATABLE = (
     "warnings",
 )
 """Keys of a result that depend on the installation, or on files that the bundle doesn't contain."""
-_LINE_NUMBER = re.compile(r"\bline \d+")
 
 
 def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
@@ -76,6 +74,4 @@ def _is_significant_change(change: ChangedValue) -> bool:
             return False
         case ((*_, "line"), int(), int()):
             return False
-        case (_, str(old), str(new)):
-            return _LINE_NUMBER.sub("", old) != _LINE_NUMBER.sub("", new)
     return True
