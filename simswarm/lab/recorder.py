@@ -85,7 +85,8 @@ class _RecordedResponse(NamedTuple):
     step: int
     command: Command
     output: object
-    text: str
+    position: int
+    """The index among the step's responses."""
 
 
 class _RecordedTrial(LabTrial):
@@ -115,12 +116,12 @@ class _RecordedTrial(LabTrial):
     def mark_response(self, operation: Operation) -> int | None:
         """Highlight the step that responded to a client operation; return its index, or None."""
         wanted = operation.client, operation.op, operation.key, operation.output
-        for number, command, output, text in reversed(self.responses):
+        for number, command, output, position in reversed(self.responses):
             step = self.steps[number]
             in_time = operation.start <= step.t <= (operation.end or 0)
             if in_time and (command.client, command.op, command.key, output) == wanted:
                 marked = list(step.responses)
-                marked[marked.index(text)] += " <== this response shows the violation"
+                marked[position] += " <== this response shows the violation"
                 self.steps[number] = dataclasses.replace(step, responses=tuple(marked))
                 return number
         return None
@@ -248,10 +249,10 @@ class _RecordedNode:
                     command, asked = self._requests.get(request, (None, "an unknown request"))
                     text = f"answers {output!r:.{MAX_TEXT}} to {asked}"
                     text += self._format_durability_note(durable)
-                    responses.append(text)
                     if command is not None:
-                        number = len(trial.steps) - 1
-                        trial.responses.append(_RecordedResponse(number, command, output, text))
+                        number, place = len(trial.steps) - 1, len(responses)
+                        trial.responses.append(_RecordedResponse(number, command, output, place))
+                    responses.append(text)
                 case Save():
                     self.saves += 1
                     details.append(f"begins save {self.saves}")
