@@ -485,8 +485,6 @@ def _get_hunt_verdict(search: Search) -> str:
 
 
 def _print_no_violation(search: Search) -> None:
-    from simswarm.hunt.swarm.failures import UNMET
-
     totals = search.totals
     print_text(
         f"{_get_hunt_verdict(search)}: {_format_totals(totals)} "
@@ -498,13 +496,9 @@ def _print_no_violation(search: Search) -> None:
             f"  recovery wasn't checked in {totals.not_recoverable:,} of {totals.runs:,} runs: "
             "a fault never ends, or no quorum is left"
         )
-    counts = sorted(totals.counters.items())
-    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(UNMET)]
-    for name, count in counts:
-        if name.startswith(UNMET):
-            print_text(
-                f"  undecided in {count:,} of {totals.runs:,} runs: {name.removeprefix(UNMET)}"
-            )
+    seen = [f"{name} {count:,}" for name, count in sorted(totals.counters.items())]
+    for premise, count in sorted(totals.unmet_premises.items()):
+        print_text(f"  undecided in {count:,} of {totals.runs:,} runs: {premise}")
     if totals.undecided_seeds and state.verbose:
         print_text(f"  undecided seeds: {', '.join(map(str, sorted(totals.undecided_seeds)))}")
     if seen and state.verbose:
@@ -530,7 +524,8 @@ def _encode_search(search: Search) -> dict[str, Any]:
         "steps": totals.steps,
         "not_recoverable": totals.not_recoverable,
         "unknown": totals.unknown,
-        "seen": totals.counters,
+        "seen": totals.counters
+        | {f"unmet: {text}": runs for text, runs in sorted(totals.unmet_premises.items())},
         "never_reached": search.unreached_goals,
         "next_seed": search.next_seed,
     }

@@ -56,6 +56,8 @@ class Totals:
     not_recoverable: int = 0
     unknown: int = 0
     counters: dict[str, int] = field(default_factory=dict)
+    unmet_premises: dict[str, int] = field(default_factory=dict)
+    """The number of runs that didn't meet each precondition, by its description."""
     failed: list[tuple[int, str, str]] = field(default_factory=list)
     """The (seed, invariant, message) of each violation."""
     undecided_seeds: list[int] = field(default_factory=list)
@@ -71,6 +73,7 @@ class Totals:
                 not_recoverable=outcome.verdict == NOT_RECOVERABLE,
                 unknown=outcome.verdict == UNKNOWN,
                 counters=outcome.counters,
+                unmet_premises=dict.fromkeys(outcome.unmet_premises, 1),
                 failed=failed,
                 undecided_seeds=[seed] if outcome.verdict == UNKNOWN else [],
             )
@@ -86,6 +89,8 @@ class Totals:
         self.unknown += other.unknown
         for name, count in other.counters.items():
             self.counters[name] = self.counters.get(name, 0) + count
+        for premise, count in other.unmet_premises.items():
+            self.unmet_premises[premise] = self.unmet_premises.get(premise, 0) + count
         self.failed += other.failed
         self.undecided_seeds += other.undecided_seeds
 

@@ -51,6 +51,8 @@ def report(search: Search, out: Path) -> int:
     if not totals.failed:
         reached = (f"{name} {count:,}" for name, count in sorted(totals.counters.items()))
         print(f"reached: {', '.join(reached)}")
+        for premise, count in sorted(totals.unmet_premises.items()):
+            print(f"undecided in {count:,} runs: {premise}")
         print(f"never reached: {', '.join(search.unreached_goals) or 'nothing'}")
         return OK if search.is_decided else UNDECIDED
     seed, invariant, message = min(totals.failed)

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, Outcome
-from simswarm.hunt.swarm.failures import UNMET, RunOutcome, run_scenario
+from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
 from simswarm.hunt.swarm.target import PROFILES, SwarmTarget
 from simswarm.runner.faults.expand import with_events
 from simswarm.runner.faults.random_stream import RandomStream
@@ -82,7 +82,7 @@ def add_outcome_checks(result: RunOutcome) -> Outcome:
     if run is None:
         return outcome
     undecided = {expected.kind for expected in run.expectations if expected.verdict == "undecided"}
-    has_other_doubts = any(name.startswith(UNMET) for name in outcome.counters) or any(
+    has_other_doubts = outcome.unmet_premises or any(
         invariant.stopped for invariant in run.invariants
     )
     if undecided == {OUTCOME} and not (outcome.violated or has_other_doubts):

@@ -115,6 +115,8 @@ class Outcome:
     """Shared variables that a lab program may have changed indirectly, such as via `globals()`."""
     missed_faults: tuple[MissedFault, ...] = ()
     """The faults that had no effect, each with the reason; empty after a violation."""
+    unmet_premises: frozenset[str] = frozenset()
+    """Descriptions of the scenario's preconditions that the run didn't meet."""
 
     @property
     def violated(self) -> bool:

@@ -27,8 +27,6 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
 FailureKind = Literal["bug", "invariant", "expectation"]
-UNMET = "unmet: "
-"""The prefix of the counters for scenario preconditions that a run didn't meet."""
 _FLOW_ERRORS = ("errors", "last_error", "failed_requests")
 """The variables of a flow with which an expectation can require that its requests fail."""
 
@@ -85,7 +83,7 @@ class RunOutcome:
     def to_hunt_outcome(self) -> Outcome:
         """Convert this result to the `Outcome` type that searches aggregate.
 
-        The counters are 1 for each state reached and each unmet premise.
+        The counters are 1 for each state reached.
         """
         outcome = Outcome(PASSED, at=self.at, digest=self.digest, steps=self.events)
         if (failure := self.failure) is not None:
@@ -96,12 +94,11 @@ class RunOutcome:
             return outcome
         counters = dict.fromkeys(find_reached_states(self.run.trace), 1)
         if failure is None:
-            unmet = {UNMET + reason: 1 for reason in _find_unmet_premises(self.run)}
-            counters |= unmet
+            unmet = frozenset(_find_unmet_premises(self.run))
             is_undecided = any(result.verdict == "undecided" for result in self.run.expectations)
             has_stopped = any(invariant.stopped for invariant in self.run.invariants)
             if unmet or has_stopped or is_undecided:
-                outcome = replace(outcome, verdict=UNKNOWN)
+                outcome = replace(outcome, verdict=UNKNOWN, unmet_premises=unmet)
         return replace(outcome, counters=counters)
 
 
