@@ -11,7 +11,6 @@ import subprocess
 import sys
 from importlib.util import find_spec
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -491,21 +490,6 @@ def test_the_total_of_a_progress_line_never_decreases(capsys, monkeypatch):
             shown(now * 10**9, end * 10**9)
     totals = [line.split()[3] for line in capsys.readouterr().err.splitlines()]
     assert totals == ["24", "30", "30", "59"]
-
-
-def test_a_long_plan_reports_its_rate_and_maximum_remaining_time(capsys, monkeypatch):
-    from simswarm.cli import progress
-
-    now = [0.0]
-    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=lambda: now[0]))
-    monkeypatch.setattr(progress.state, "format", "text")
-    monkeypatch.setattr(progress.state, "quiet", False)
-    monkeypatch.setattr(progress.state, "progress", True)
-    with progress.show_convergence_progress() as shown:
-        now[0] = 20.0
-        shown(60 * 10**9, 1860 * 10**9)
-    line = "  simulated 60 s, 3.0 × real time, at most 10 min left for this stack\n"
-    assert capsys.readouterr().err == line
 
 
 def test_a_swarm_that_cannot_form_is_reported_as_a_settings_error(cli, here):

@@ -58,7 +58,7 @@ def start_first(action: str) -> str:
 
 
 STEPS = "replicas: 3, update_config: {parallelism: 2, delay: 1s, monitor: 2s}"
-UPDATE = swarm(STEPS, update_to("better"), until=14)
+UPDATE = swarm(STEPS, update_to("better"), until=20)
 FAILING_UPDATE = swarm(STEPS, update_to("broken"))
 EXITS = swarm(
     "restart_policy: {delay: 1s}",

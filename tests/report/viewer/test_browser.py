@@ -104,6 +104,7 @@ until: 25s
 cluster: {managers: 3, workers: 97}
 stack:
   services: {web: {image: "web:1", deploy: {replicas: 1000, update_config: {parallelism: 250}}}}
+  networks: {default: {ipam: {config: [{subnet: 10.8.0.0/16}]}}}
 events:
   - {at: 10s, update: {service: web, image: "web:2"}}
   - {at: 16s, crash: w7}

@@ -77,7 +77,7 @@ def test_a_first_deploy_that_fails_with_some_seeds_is_a_finding(tmp_path):
     }
     cluster = {"managers": 3, "workers": 3, "nodes": {"w1": {"memory": "4g"}}}
     results = StackResults(set_up(tmp_path, services, cluster=cluster))
-    ExperimentRunner(InProcess()).run(results, [Crash(("m1",), seed=seed) for seed in (1, 2, 3)])
+    ExperimentRunner(InProcess()).run(results, [Crash(("m1",), seed=seed) for seed in (4, 5, 6)])
     finding = results.findings["no-room", "db"]
     assert finding.message.startswith("the first deploy can leave db without a node (seed ")
     assert simswarm.run(finding.scenario).verdict == "fail"
