@@ -235,7 +235,8 @@ class _RecordedNode:
 
     def _record_effects(self, requested: list[Effect]) -> list[str]:
         """Add messages and responses to the step, and describe the other effects."""
-        trial, details, sent, responses = self._trial, [], [], []
+        trial, details, sent = self._trial, [], []
+        responses: list[str] = []
         for position, effect in enumerate(requested):
             match effect:
                 case Send(to, bytes(data), durable):
