@@ -47,3 +47,18 @@ until: 90s
     assert "most frequent cause" in second
     assert "no packets pass" not in second
     assert not any("publishes" in warning for warning in run.result["warnings"])
+
+
+def test_a_flow_keeps_a_name_that_resembles_a_generated_one():
+    run = simswarm.run("""
+simswarm: 1
+stack: {services: {web: {image: "web:1", ports: ["80:80"]}}}
+traffic: [{name: shop via app, to: web, rate: 1/s}, {to: web, rate: 1/s}, {to: web, rate: 1/s}]
+events: [{at: 20s, scale: {web: 0}}]
+until: 30s
+""")
+    assert {line.text.partition(" fail: ")[0] for line in run.story_lines()} >= {
+        "shop via app requests to web",
+        "requests to web",
+        "requests to web via ingress (2)",
+    }
