@@ -15,7 +15,12 @@ from simswarm.analysis.audit.experiments.kinds import (
     Release,
 )
 from simswarm.analysis.audit.experiments.observation import Effect
-from simswarm.analysis.audit.experiments.weakness import INDEFINITE, UPDATE_KEY, Weakness
+from simswarm.analysis.audit.experiments.weakness import (
+    INDEFINITE,
+    UPDATE_KEY,
+    ServiceImpact,
+    Weakness,
+)
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
@@ -62,7 +67,7 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
             cause += "; the damage needs both on one node, which nothing prevents"
         yield Weakness(
             "two-writers",
-            f"a deploy runs two tasks of {name} at once, which can damage its data",
+            ServiceImpact("a deploy runs two tasks", name, "at once, which can damage its data"),
             cause,
             UPDATE_KEY,
             expectation={"always": f"services['{name}'].healthy <= 1"},
@@ -145,7 +150,9 @@ def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:
         assumptions += ("the directory is on shared storage, as its name suggests",)
     return Weakness(
         "two-writers",
-        f"a network partition leaves two tasks of {profile.name} writing to {directory.location}",
+        ServiceImpact(
+            "a network partition leaves two tasks", profile.name, f"writing to {directory.location}"
+        ),
         "Swarm replaces the task of a cut-off node, but that node keeps the old task running",
         ("volumes",),
         PARTITION_TIME / SECOND,
@@ -195,7 +202,9 @@ def _check_shared_directory(context: Context, profile: Profile) -> Weakness | No
         return None
     return Weakness(
         "two-writers",
-        f"several tasks of {profile.name} write to {directory.location}, which can damage it",
+        ServiceImpact(
+            "several tasks", profile.name, f"write to {directory.location}, which can damage it"
+        ),
         "each replica runs its own server on the same files",
         ("volumes",),
         expectation={"data_kept": {"service": profile.name}},
@@ -205,7 +214,9 @@ def _check_shared_directory(context: Context, profile: Profile) -> Weakness | No
 def _report_doubled_up_replicas(context: Context, profile: Profile) -> Weakness:
     return Weakness(
         "two-writers",
-        f"two tasks of {profile.name} can write to the same {profile.storage.local[0]}",
+        ServiceImpact(
+            "two tasks", profile.name, f"can write to the same {profile.storage.local[0]}"
+        ),
         "while a node is unavailable, Swarm starts its task on a node that already runs one",
         ("volumes",),
         assumptions=list_node_assumptions(context, profile),
@@ -234,8 +245,9 @@ def _check_first_start(context: Context, profile: Profile) -> Weakness | None:
 def _report_data_loss(context: Context, profile: Profile) -> Weakness:
     name, data = profile.name, profile.storage.local
     assumptions: tuple[str, ...] = ()
+    message: str | ServiceImpact
     if unnamed := profile.storage.unnamed:
-        message = f"each new task of {name} starts without its {unnamed[0]}"
+        message = ServiceImpact("each new task", name, f"starts without its {unnamed[0]}")
         cause = "every deploy and restart creates a new volume"
     else:
         message, cause = (

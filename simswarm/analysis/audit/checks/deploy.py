@@ -32,7 +32,12 @@ from simswarm.analysis.audit.experiments.expectations import expect_data_kept
 from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect, Observation
 from simswarm.analysis.audit.experiments.transition import Change, Transition
-from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, UPDATE_KEY, Weakness
+from simswarm.analysis.audit.experiments.weakness import (
+    CONSTRAINTS_KEY,
+    UPDATE_KEY,
+    ServiceImpact,
+    Weakness,
+)
 from simswarm.analysis.audit.services.data_changes import (
     KEEPS_OLD_VOLUME,
     find_abandoned_directories,
@@ -171,7 +176,7 @@ def _report_stuck_update(change: Change, effect: Effect, *, fits: bool) -> Deplo
     impact = f", and {name} stays down" if effect.is_down else ""
     weakness = Weakness(
         "update-stuck",
-        f"this deploy of {name} never completes{impact}",
+        ServiceImpact("this deploy", name, f"never completes{impact}"),
         f"a new task cannot be scheduled: {effect.pending}",
         keys,
         expectation={"converged": {"service": name, "after": FAULT}},
@@ -187,7 +192,7 @@ def _report_unallocated_task(name: str, effect: Effect) -> DeployWeakness:
         advice = "use a network with a new name and a larger subnet, or run fewer tasks at once"
     weakness = Weakness(
         "update-stuck",
-        f"this deploy of {name} never completes",
+        ServiceImpact("this deploy", name, "never completes"),
         cause,
         ("networks",),
         expectation={"converged": {"service": name, "after": FAULT}},

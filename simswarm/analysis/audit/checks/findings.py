@@ -20,7 +20,13 @@ from simswarm.analysis.audit.experiments.expectations import (
 from simswarm.analysis.audit.experiments.kinds import Experiment
 from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.experiments.weakness import SEVERITIES, Obstacle, Severity, Weakness
+from simswarm.analysis.audit.experiments.weakness import (
+    SEVERITIES,
+    Obstacle,
+    ServiceImpact,
+    Severity,
+    Weakness,
+)
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
@@ -39,8 +45,7 @@ class Finding:
     check: Check
     service: str | None
     """The affected service, or None if the finding concerns the whole swarm."""
-    message: str
-    """The impact of the weakness, as shown to the user."""
+    impact: str | ServiceImpact
     cause: str
     seconds: float
     """The duration of the impact; infinite if the service does not recover automatically."""
@@ -59,6 +64,11 @@ class Finding:
     """The less severe findings with the same check and service, but with other causes."""
     obstacle: Obstacle | None = None
     """The reason why the service's tasks can't run, if that reason needs advice of its own."""
+
+    @property
+    def message(self) -> str:
+        """The impact of the weakness, as shown to the user."""
+        return str(self.impact)
 
     @property
     def key(self) -> Key:
@@ -100,7 +110,7 @@ def build_finding(
         severity=weakness.severity,
         check=weakness.check,
         service=service,
-        message=weakness.message,
+        impact=weakness.message,
         cause=weakness.cause,
         seconds=weakness.seconds,
         place=context.setup.audit_input.locate_key(service, *weakness.keys),
@@ -138,7 +148,10 @@ def _build_reproducing_scenario(
         has_failed_requests = observation.services[service].failing > 0
         expectation = expect_no_failed_requests(setup, experiment) if has_failed_requests else None
         expectation = expectation or expect_availability(setup, experiment, service)
-    heading = {"name": f"{weakness.check}-{service or 'swarm'}"[:80], "title": weakness.message}
+    heading = {
+        "name": f"{weakness.check}-{service or 'swarm'}"[:80],
+        "title": str(weakness.message),
+    }
     end = {"until": format_duration(observation.end)} if observation.has_begun else {}
     experiment_data = {"simswarm": 1, **heading, **scenario, **heading}
     return format_scenario_data(

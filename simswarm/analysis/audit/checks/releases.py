@@ -16,6 +16,7 @@ from simswarm.analysis.audit.experiments.planning import START_TIMES
 from simswarm.analysis.audit.experiments.weakness import (
     INDEFINITE,
     UPDATE_KEY,
+    ServiceImpact,
     Weakness,
     compute_downtime,
     format_seconds,
@@ -40,7 +41,7 @@ def check_broken_release(context: Context, profile: Profile, effect: Effect) -> 
         impact = f"takes it down for {format_seconds(seconds)}"
     else:
         impact = _describe_failed_requests(effect)
-    message = f"a broken release of {profile.name} {impact}"
+    message = ServiceImpact("a broken release", profile.name, impact)
     broken = (
         "the new version never accepts connections, and exits after "
         f"{format_seconds(BROKEN_RELEASE_LIFETIME / SECOND)}"
@@ -59,13 +60,13 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
     if effect.update == "updating" and effect.pending and is_certain:
         cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
         completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
-        message = f"a deploy of {name} never completes"
+        message = ServiceImpact("a deploy", name, "never completes")
         return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
     if has_interrupted_quorum(profile, effect):
         return report_restart_of_all_members(profile, effect)
     if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
         return None
-    message = f"every deploy of {name} {_describe_failed_requests(effect)}"
+    message = ServiceImpact("every deploy", name, _describe_failed_requests(effect))
     start = (
         assumption + _describe_other_start_times(context, name)
         for assumption in list_start_assumptions(profile)

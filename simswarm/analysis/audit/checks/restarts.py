@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.experiments.kinds import TaskExit
 from simswarm.analysis.audit.experiments.observation import Effect
-from simswarm.analysis.audit.experiments.weakness import Weakness
+from simswarm.analysis.audit.experiments.weakness import ServiceImpact, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.specs import RestartCondition
@@ -39,12 +39,12 @@ def report_not_restarted(
     elif restart.condition == RestartCondition.ON_FAILURE:
         setting += "; and condition: on-failure doesn't replace a task that exits with 0"
     count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}
-    message = f"a task of {profile.name} that {event} is never replaced"
+    impact = f"that {event} is never replaced"
     if profile.may_run_once and context.experiment == TaskExit(profile.name):
-        message += ", which suits only a one-off command"
+        impact += ", which suits only a one-off command"
     return Weakness(
         "never-restarted",
-        message,
+        ServiceImpact("a task", profile.name, impact),
         f"the restart policy has {setting}",
         ("deploy", "restart_policy"),
         assumptions=("the service is long-running",) if profile.may_run_once else (),

@@ -6,7 +6,12 @@ from collections.abc import Iterator
 
 from simswarm.analysis.audit.checks.context import Context
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
-from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness, format_seconds
+from simswarm.analysis.audit.experiments.weakness import (
+    CONSTRAINTS_KEY,
+    ServiceImpact,
+    Weakness,
+    format_seconds,
+)
 from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
@@ -102,8 +107,9 @@ def check_slow_release(
     limit, _ = predict_first_health_result(profile.spec.task.container.health, None)
     outcome = "is paused" if effect.update == "paused" else "is rolled back"
     return weakness._replace(
-        message=f"a good release of {profile.name} {outcome} if it takes over "
-        f"{format_seconds(limit / SECOND)} to start",
+        message=ServiceImpact(
+            "a good release", profile.name, f"{outcome} {_describe_slow_start(limit)}"
+        ),
         expectation={"update": {"service": profile.name, "state": "completed", "after": FAULT}},
     )
 
@@ -116,10 +122,15 @@ def check_slow_start(context: Context, profile: Profile, listen: Duration) -> We
     assumption = f"start-up can take {format_seconds(listen / SECOND)}"
     return Weakness(
         "slow-start",
-        f"a task of {profile.name} never becomes healthy if it takes over "
-        f"{format_seconds(limit / SECOND)} to start",
+        ServiceImpact(
+            "a task", profile.name, f"never becomes healthy {_describe_slow_start(limit)}"
+        ),
         "the health check runs out of retries, and Swarm stops each new task as unhealthy",
         ("healthcheck",),
         assumptions=(assumption,) if context.observation.has_begun else (),
         expectation={"converged": {"service": profile.name, "after": FAULT}},
     )
+
+
+def _describe_slow_start(limit: Duration) -> str:
+    return f"if it takes over {format_seconds(limit / SECOND)} to start"

@@ -27,11 +27,25 @@ REPLICAS_KEY = ("deploy", "replicas")
 UPDATE_KEY = ("deploy", "update_config")
 
 
+class ServiceImpact(NamedTuple):
+    """A message of the form `a deploy of web never completes`.
+
+    The text report merges such messages if they differ only in the service.
+    """
+
+    subject: str
+    service: str
+    effect: str
+
+    def __str__(self) -> str:
+        return f"{self.subject} of {self.service} {self.effect}"
+
+
 class Weakness(NamedTuple):
     """A weakness of a stack, such as downtime or data loss, revealed by an audit experiment."""
 
     check: Check
-    message: str
+    message: str | ServiceImpact
     """The impact on the service, as shown to the user."""
     cause: str
     keys: tuple[str, ...] = ()

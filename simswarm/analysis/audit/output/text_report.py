@@ -15,7 +15,12 @@ from typing import Any
 
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Crash
-from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NOUNS, format_seconds
+from simswarm.analysis.audit.experiments.weakness import (
+    INDEFINITE,
+    SEVERITY_NOUNS,
+    ServiceImpact,
+    format_seconds,
+)
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.output.override_file import format_manual_edits
@@ -285,14 +290,16 @@ def _merge_messages(group: Group) -> dict[str, Place]:
     worst: dict[str | None, Finding] = {}
     for entry in group.entries:
         worst.setdefault(entry.finding.service, entry.finding)
-    alike: dict[tuple[str, str], list[Finding]] = {}
+    alike: dict[str | ServiceImpact, list[Finding]] = {}
     for finding in worst.values():
-        before, _, after = finding.message.partition(f" of {finding.service} ")
-        alike.setdefault((before, after), []).append(finding)
+        impact = finding.impact
+        key = impact._replace(service="") if isinstance(impact, ServiceImpact) else impact
+        alike.setdefault(key, []).append(finding)
     messages = {}
-    for (before, after), findings in alike.items():
+    for key, findings in alike.items():
         services = ", ".join(finding.service or "" for finding in findings)
-        messages[f"{before} of {services} {after}" if after else before] = findings[0].place
+        message = key._replace(service=services) if isinstance(key, ServiceImpact) else key
+        messages[str(message)] = findings[0].place
     return messages
 
 
