@@ -195,8 +195,8 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
     until the outcomes are known.
     """
     from simswarm.report.story import Story
-    from simswarm.runner.outages import RECOVERED
     from simswarm.runner.runner import ScenarioRunner
+    from simswarm.runner.traffic.outages import RECOVERED
 
     scenario, end, records = runner.scenario, runner.end, list(runner.world.trace)
     if scenario.traffic:

@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import Any
 
 from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.runner.applications import ServiceDirectory
 from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic.applications import ServiceDirectory
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.applications import Application

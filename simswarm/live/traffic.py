@@ -23,8 +23,13 @@ from simswarm.live.tables import KnownTasks
 from simswarm.runner.state.dependencies import find_called_virtual_ip, has_virtual_ip
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import FlowState, PendingRequest, TrafficRunner, infer_container_port
-from simswarm.runner.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
+from simswarm.runner.state.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
+from simswarm.runner.traffic.flows import (
+    FlowState,
+    PendingRequest,
+    TrafficRunner,
+    infer_container_port,
+)
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.swarm.base.entropy import Entropy

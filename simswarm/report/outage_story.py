@@ -1,7 +1,8 @@
 """Adds the outages of traffic flows to the story: one line for each cause, and one for recovery.
 
-Outages are detected in `runner/outages.py`, which ends one after a few seconds without a failure.
-If only some requests fail, such a gap can be chance; the story then reports a single outage.
+Outages are detected in `runner/traffic/outages.py`, which ends one after a few seconds without a
+failure. If only some requests fail, such a gap can be chance; the story then reports a single
+outage.
 
 A single request is explained in `request.py`.
 """

@@ -35,8 +35,8 @@ from simswarm.files.yamltext import Document
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, build_swarm_page
 from simswarm.report.viewer.tables import render_swarm_table
-from simswarm.runner.client import StreamingCommand
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
+from simswarm.runner.events.client import StreamingCommand
 from simswarm.runner.results.result import (
     Json,
     serialize_invariant,

@@ -16,7 +16,7 @@ from typing import Any
 
 from simswarm.runner.bootstrap import POLL_INTERVAL, TIMEOUT, FormationFailed
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.waiting import is_ready
+from simswarm.runner.state.waiting import is_ready
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.copied_constraints import (
     format_subnet_label,

@@ -38,11 +38,11 @@ from simswarm.runner.bootstrap import (
     build_external_ca_lookup,
     build_world,
 )
-from simswarm.runner.client import ClientRequest
+from simswarm.runner.events.client import ClientRequest
+from simswarm.runner.events.images import build_digest_lookup
+from simswarm.runner.events.recording import EventRecorder
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
-from simswarm.runner.images import build_digest_lookup
-from simswarm.runner.recording import EventRecorder
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
@@ -56,11 +56,17 @@ from simswarm.runner.results.result import (
     serialize_view,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.simulation import Observer, Simulation, depends_on_gossip
 from simswarm.runner.state.events import build_unprefixed_deployment
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.state.waiting import (
+    PATIENCE,
+    POLL_INTERVAL,
+    compute_time_limit,
+    explain_unready,
+    wait_for_gossip,
+)
 from simswarm.runner.verdict.assumptions import (
     Usage,
     collect_assumptions,
@@ -77,17 +83,11 @@ from simswarm.runner.verdict.premises import (
     UnmetPremise,
 )
 from simswarm.runner.verdict.remark import Remark, serialize_remarks
-from simswarm.runner.waiting import (
-    PATIENCE,
-    POLL_INTERVAL,
-    compute_time_limit,
-    explain_unready,
-    wait_for_gossip,
-)
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.inference import infer_applications
+from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError

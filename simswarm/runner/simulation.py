@@ -24,14 +24,14 @@ from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
 from simswarm.check.swarm.commit_tracker import CommitTracker
-from simswarm.runner.client import Clients, Exchange
 from simswarm.runner.copied_swarm import CopiedSwarm
-from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.events.client import Clients, Exchange
+from simswarm.runner.events.event_executor import EventExecutor
+from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
-from simswarm.runner.single_requests import SingleRequests
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.image_steps import ImageSteps
@@ -40,8 +40,8 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import find_awaited_lost_tasks
-from simswarm.runner.timeline import Timeline
-from simswarm.runner.traffic import TrafficRunner
+from simswarm.runner.traffic.flows import TrafficRunner
+from simswarm.runner.traffic.single_requests import SingleRequests
 from simswarm.scenario.grammar.variables import RESOLVES
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model import Event, Scenario

@@ -1,6 +1,6 @@
 """Describes a proxy that polls the swarm for tasks, from its `resolve` and Traefik's settings.
 
-The polls are simulated in `runner/polling.py`.
+The polls are simulated in `runner/traffic/polling.py`.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ The report of a failed test is built in `failures.py`.
 
 from __future__ import annotations
 
-from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster
+from simswarm.runner.events.client import StreamingCommand
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.specs import ServiceSpec
 

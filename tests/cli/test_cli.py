@@ -239,7 +239,7 @@ def test_replay_is_the_same_run_and_says_so(cli, here):
 
 
 def test_replay_names_the_first_record_that_differs(cli, here, monkeypatch):
-    from simswarm.runner import timeline
+    from simswarm.runner.events import timeline
 
     cli("run", "tiny.yaml", "-q")
     late = timeline.Timeline._schedule_action

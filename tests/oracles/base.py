@@ -9,8 +9,8 @@ from typing import ClassVar
 
 from simswarm.check.invariant import Invariant
 from simswarm.check.monitor import Monitor
-from simswarm.runner.client import Exchange
-from simswarm.runner.quirks import Quirk
+from simswarm.runner.events.client import Exchange
+from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant

@@ -10,10 +10,10 @@ from collections.abc import Callable, Sequence
 from typing import get_args
 
 from simswarm.check.invariant import call_handler, stop_invariants
-from simswarm.runner.client import Exchange
-from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.events.client import Exchange
+from simswarm.runner.events.event_executor import EventExecutor
+from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.timeline import Timeline
 from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord

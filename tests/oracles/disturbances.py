@@ -17,8 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.check.swarm.deadlines import NEVER
-from simswarm.runner.sim_settings import build_network_profile
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.effects import Deliver, Effect, Input

@@ -17,7 +17,7 @@ from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.support import LIVE_ACTIONS, check_live_support
 from simswarm.report.history import RunHistory
 from simswarm.report.story import describe_fault_span
-from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.events.event_executor import EventExecutor
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.scenario.loading.schema import json_schema

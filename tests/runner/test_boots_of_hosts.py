@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.runner.boots import BootTracker
 from simswarm.runner.bootstrap import build_world
+from simswarm.runner.events.boots import BootTracker
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
 

@@ -7,7 +7,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.runner.explain import explain_task
+from simswarm.runner.results.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 
 FIDELITY = Path(__file__).resolve().parents[2] / "scenarios" / "fidelity"

@@ -4,7 +4,7 @@ import pytest
 
 import simswarm
 from simswarm.report.task_path import format_task_path
-from simswarm.runner.explain import explain_task
+from simswarm.runner.results.explain import explain_task
 from simswarm.swarm.base.time import SECOND
 
 SCENARIO = """\

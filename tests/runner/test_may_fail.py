@@ -12,8 +12,8 @@ from simswarm.hunt.raft.run import PASSED, UNKNOWN
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.target import SwarmTarget, build_counterexample
 from simswarm.live.validate.runs import simulate_in_process
-from simswarm.runner import waiting
 from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.runner.state import waiting
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
@@ -220,7 +220,9 @@ def test_tests_pages_and_validations_name_the_event():
 def test_a_hunt_allows_failed_commands_but_needs_a_successful_request(listen, verdict):
     traffic = f'traffic: [{{to: web, rate: 2/s}}]\nimages: {{"web:1": {{listen: {listen}}}}}'
     hunt = SwarmTarget(
-        format_locked_scenario(load_scenario(write_scenario(TYPO) + traffic)), "no-faults"
+        format_locked_scenario(load_scenario(write_scenario(TYPO) + traffic)),
+        "no-faults",
+        recovery=("a leader after the faults",),
     )
     ((_, outcome),) = hunt.run_seeds([1])
     assert outcome.verdict == verdict

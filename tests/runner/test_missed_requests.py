@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.runner.runner import play
-from simswarm.runner.traffic import TrafficRunner
+from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 

@@ -9,8 +9,8 @@ from functools import partial
 
 from simswarm.docker.client.deploy import deploy
 from simswarm.docker.compose.model import Config, FileObjectConfig
-from simswarm.runner.client import ClientRequest
 from simswarm.runner.cluster import Cluster
+from simswarm.runner.events.client import ClientRequest
 from simswarm.swarm.base.effects import Send, Write
 
 PAYLOAD = b"b7Lq-unique-and-secret-93Xz"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from simswarm.runner.quirks import Quirk
+from simswarm.runner.state.quirks import Quirk
 
 ROOT = Path(__file__).parents[2]
 

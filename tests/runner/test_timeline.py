@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.state.events import EventTimes
-from simswarm.runner.timeline import Timeline
 from simswarm.scenario.model.event import Event
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND

@@ -10,7 +10,7 @@ import pytest
 import simswarm
 from simswarm.report.story import Story
 from simswarm.runner.cluster import Cluster, CommandFailed
-from simswarm.runner.explain import explain_task
+from simswarm.runner.results.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 

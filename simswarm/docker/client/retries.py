@@ -5,7 +5,7 @@ The error from the retry may show that the first attempt took effect:
     service create   timeout │ retry: the name exists       → it was created
     service rm       timeout │ retry: there is no such name → it was removed
 
-The retry policy is implemented in `runner/client.py`.
+The retry policy is implemented in `runner/events/client.py`.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, network_to_json
 from simswarm.docker.client.filters import NETWORKS, apply_filters
 from simswarm.live.hosts.fleet import Fleet
-from simswarm.runner.client import RESPONSE_TIMEOUT
+from simswarm.runner.events.client import RESPONSE_TIMEOUT
 from simswarm.serve.endpoints import logs, nodes, secrets, services
 from simswarm.serve.endpoints.network_views import swarm_networks
 from simswarm.serve.endpoints.networks import parse_network_spec

@@ -31,7 +31,7 @@ from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.client.operations import get_object_name
 from simswarm.docker.units import parse_rfc3339
 from simswarm.live.hosts.engine_api import EngineAPI
-from simswarm.runner.client import OUT_OF_SEQUENCE
+from simswarm.runner.events.client import OUT_OF_SEQUENCE
 from simswarm.swarm.agent.container import build_container_mounts
 from simswarm.swarm.base.engine import LogLine
 from simswarm.swarm.base.errors import Unsupported

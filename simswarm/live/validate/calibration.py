@@ -21,7 +21,6 @@ from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import RealRun, simulate_in_process
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.live.validate.validation import build_simulated_scenario
-from simswarm.runner.sim_settings import build_network_profile
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import (
     Distribution,
@@ -31,6 +30,7 @@ from simswarm.scenario.grammar.durations import (
     serialize_distribution,
 )
 from simswarm.scenario.grammar.quantities import WHOLE, format_percentage
+from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import (
     format_locked_scenario,

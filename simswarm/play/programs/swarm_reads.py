@@ -18,7 +18,7 @@ from simswarm.docker.client.commands.service_logs import LogsCommand
 from simswarm.docker.wording import reword_for_versions
 from simswarm.play.program import FOLLOW_LIMIT, Invocation
 from simswarm.play.programs.docker_daemon import require_daemon
-from simswarm.runner.client import ScenarioContext
+from simswarm.runner.events.client import ScenarioContext
 from simswarm.scenario.model import actions
 from simswarm.serve.node_control import NodeControl
 from simswarm.serve.session import WATCH_PERIOD

@@ -17,7 +17,7 @@ If its event repeats, all this applies to each occurrence, and the worst result 
 A run can continue past its end until the requests of all windows have completed. During that time,
 checkers observe only these requests.
 
-The effects of events and deploys are recorded in `event_executor.py` and `client.py`.
+The effects of events and deploys are recorded in `state/event_log.py`.
 """
 
 from __future__ import annotations

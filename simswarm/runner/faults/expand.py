@@ -14,7 +14,7 @@ Invariants:
 
 Source: Groce et al., Swarm Testing (ISSTA 2012); FoundationDB, which also draws the rates of
 faults.
-`after: nemesis` is implemented in `runner/timeline.py`.
+`after: nemesis` is implemented in `runner/events/timeline.py`.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A run with a different digest is not the recorded run, so it can't pass. The comparison is skipped
 if options have changed the run.
 
-Recordings are written in `runner/recording.py`, and compared with bundles in `cli/replay.py`.
+Recordings come from `runner/events/recording.py`; `cli/replay.py` compares them with bundles.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import TrafficRunner
+from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Scenario

@@ -16,8 +16,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from simswarm.check.swarm.committed_history import get_slot_key, is_desired
-from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.shortages import (
     ENDED,
     describe_state,

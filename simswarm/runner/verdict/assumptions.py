@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import TrafficRunner
+from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.assumptions import (
     ARP_CACHE,
     HEALTH_CHECK,

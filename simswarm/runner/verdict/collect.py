@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from simswarm.report.story import format_span
+from simswarm.runner.state.waiting import GOSSIP_PATIENCE
 from simswarm.runner.verdict import contradictions, notes
 from simswarm.runner.verdict.assumptions import select_relevant_assumptions
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import UnmetPremise, find_unintended_failures
 from simswarm.runner.verdict.remark import Remark
-from simswarm.runner.waiting import GOSSIP_PATIENCE
 
 
 def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:

@@ -7,7 +7,7 @@
 
 `end` is the end of the run, and `nemesis` is the nemesis's window (`after: nemesis` is its end).
 
-The actual firing times of events are determined in `runner/timeline.py`.
+The actual firing times of events are determined in `runner/events/timeline.py`.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ CONTRIBUTING.md has the steps for adding an action.
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
 
-Actions are executed by `runner/event_executor.py`; unsupported ones are reported by `supported.py`.
+Actions are executed by `runner/events/`; unsupported ones are reported by `supported.py`.
 """
 
 import base64

@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json
-from simswarm.runner.local_volumes import local_volume_to_json
+from simswarm.runner.state.local_volumes import local_volume_to_json
 from simswarm.serve.endpoints.pruning import get_filter_values, has_labels, parse_bool_filter
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
 from simswarm.worlds.sim.machine.volumes import ANONYMOUS_LABEL, LocalVolume, get_mounted_volumes

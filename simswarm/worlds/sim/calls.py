@@ -7,7 +7,7 @@ Invariants:
     I2. A call that has timed out or was cancelled is cancelled at the node, too.
 
 A client is modelled as holding a connection to its node's socket, which breaks when the node dies.
-The request types are defined in `wire/control.py`, and retries in `runner/client.py`.
+The request types are defined in `wire/control.py`, and retries in `runner/events/client.py`.
 """
 
 from __future__ import annotations

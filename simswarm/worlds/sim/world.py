@@ -16,7 +16,7 @@ Invariants:
     I2. Every fault is recorded when it is injected, with the nodes that it affects, and when it
         ends (`fault_log.py`).
 
-Scenario events are scheduled in `runner/timeline.py`; `runner/bootstrap.py` sets up the swarm.
+Scenario events are scheduled in `runner/events/`; `runner/bootstrap.py` sets up the swarm.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simswarm.runner.quirks import Quirk
+from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.networkdb import NodeState

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simswarm.runner.client import RESPONSE_TIMEOUT
-from simswarm.runner.quirks import Quirk
+from simswarm.runner.events.client import RESPONSE_TIMEOUT
+from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import (

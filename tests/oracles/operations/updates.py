@@ -13,8 +13,8 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired
 from simswarm.check.swarm.updates import get_update_state
-from simswarm.runner.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.stuck_tasks import (
     are_new_ports_hidden,
     find_outdated_tasks,

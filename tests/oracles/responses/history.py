@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TypeVar
 
-from simswarm.runner.client import Exchange
+from simswarm.runner.events.client import Exchange
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.model.objects import StoredObject

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.runner.client import Exchange
+from simswarm.runner.events.client import Exchange
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import Task, TaskState

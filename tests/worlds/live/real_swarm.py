@@ -26,7 +26,7 @@ import requests
 import simswarm
 from simswarm.docker.addresses import FIRST_ADDRESS
 from simswarm.docker.compose.client import ClientChoice
-from simswarm.runner.client import Clients
+from simswarm.runner.events.client import Clients
 from simswarm.swarm.base.errors import SimswarmError
 from tests.docker.client.real_client import OTHER_DOCKER, version_of
 

@@ -12,7 +12,7 @@ from simswarm.analysis.audit.experiments.weakness import Weakness, format_second
 from simswarm.analysis.audit.services.lifetime import is_queue_worker
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
-from simswarm.runner.waiting import get_duration_upper_bound
+from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.defaults import STOP_GRACE

@@ -25,7 +25,7 @@ from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.readiness import find_unready_services
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.shortages import find_exhausted_network, find_shortages
-from simswarm.runner.waiting import estimate_restart_time, is_ready
+from simswarm.runner.state.waiting import estimate_restart_time, is_ready
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.model.objects import TaskState, UpdateState

@@ -9,7 +9,7 @@ from functools import cached_property
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
-from simswarm.runner.waiting import get_duration_upper_bound
+from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration

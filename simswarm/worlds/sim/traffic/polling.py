@@ -1,6 +1,6 @@
 """Simulates the route table of a proxy that polls the swarm for running tasks, as Traefik does.
 
-The result of a poll is determined in `runner/polling.py`.
+The result of a poll is determined in `runner/traffic/polling.py`.
 """
 
 from __future__ import annotations

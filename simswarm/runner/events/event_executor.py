@@ -20,30 +20,35 @@ from typing import Any, NamedTuple, assert_never
 from simswarm.docker.client import Done, operations
 from simswarm.docker.client.commands import is_read_only
 from simswarm.docker.client.commands.service import UpdateCommand
-from simswarm.runner.boots import BootTracker
 from simswarm.runner.bootstrap import build_joining_config
-from simswarm.runner.client import ClientRequest, Clients, build_docker_request, get_join_token
-from simswarm.runner.images import ImageEventHandler, build_digest_lookup
-from simswarm.runner.node_faults import MachineFault, MachineFaults
-from simswarm.runner.operator import OperatorAction, build_operator_request, set_availability
-from simswarm.runner.patching import PatchRunner
-from simswarm.runner.recorded_calls import RecordedCalls
-from simswarm.runner.sim_settings import convert_link_fault
-from simswarm.runner.single_requests import SingleRequests
+from simswarm.runner.events.boots import BootTracker
+from simswarm.runner.events.client import (
+    ClientRequest,
+    Clients,
+    build_docker_request,
+    get_join_token,
+)
+from simswarm.runner.events.images import ImageEventHandler, build_digest_lookup
+from simswarm.runner.events.node_faults import MachineFault, MachineFaults
+from simswarm.runner.events.operator import OperatorAction, build_operator_request, set_availability
+from simswarm.runner.events.patching import PatchRunner
+from simswarm.runner.events.recorded_calls import RecordedCalls
+from simswarm.runner.events.topology_faults import (
+    Links,
+    find_links_between,
+    find_named_switches,
+    find_outgoing_links,
+)
 from simswarm.runner.state.event_log import Command, Firing
 from simswarm.runner.state.events import format_occurrence_id
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.instant_faults import InstantFaults
 from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.topology_faults import (
-    Links,
-    find_links_between,
-    find_named_switches,
-    find_outgoing_links,
-)
+from simswarm.runner.traffic.single_requests import SingleRequests
 from simswarm.scenario.grammar.moments import NEMESIS
 from simswarm.scenario.grammar.targets import Group, Target, serialize_target
+from simswarm.scenario.links import convert_link_fault
 from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name

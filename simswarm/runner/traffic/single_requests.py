@@ -1,7 +1,7 @@
 """Executes `request` events, which each send one request to a node's published port.
 
-The request takes the same route as those of `traffic` (`runner/traffic.py`), so it also advances
-the round robin of the node's load balancer.
+The request takes the same route as those of `traffic` (`runner/traffic/flows.py`), so it also
+advances the round robin of the node's load balancer.
 """
 
 from __future__ import annotations

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Literal
 
-from simswarm.runner.polling import TaskDiscovery
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic.polling import TaskDiscovery
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model import applications as model

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from simswarm.docker.addresses import NodeAddresses, parse_endpoint
-from simswarm.runner.client import FOREVER, RESPONSE_TIMEOUT
+from simswarm.runner.events.client import FOREVER, RESPONSE_TIMEOUT
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value

@@ -16,7 +16,7 @@ from simswarm.docker.client import Conversation, ListChange, NodeChange, Service
 from simswarm.docker.client.deploy import deploy
 from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.spec_changes import without_none
-from simswarm.runner.client import ClientRequest
+from simswarm.runner.events.client import ClientRequest
 from simswarm.runner.state.events import build_stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions

@@ -31,10 +31,10 @@ from simswarm.docker.compose.model import Config
 from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import UsageError
 from simswarm.docker.wording import reword_for_versions
-from simswarm.runner.images import EngineImageCommands, build_digest_lookup
-from simswarm.runner.local_volumes import local_volume_to_json
+from simswarm.runner.events.images import EngineImageCommands, build_digest_lookup
 from simswarm.runner.state.event_log import Attempt
 from simswarm.runner.state.events import Deployment, build_stack_deployment
+from simswarm.runner.state.local_volumes import local_volume_to_json
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.errors import NotFound

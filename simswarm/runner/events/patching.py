@@ -7,7 +7,7 @@ Invariants:
     I2. A patch is complete only when all of its nodes are done; `after: ID` counts from then.
     I3. Two patches never work on the same node at the same time.
 
-Readiness is defined in `waiting.py`. The steps are described for users in `report/patch_story.py`.
+Readiness is defined in `state/waiting.py`. `report/patch_story.py` describes the steps for users.
 """
 
 from __future__ import annotations
@@ -19,10 +19,15 @@ from typing import TypeAlias
 
 from simswarm.docker.client import Done
 from simswarm.report.story import format_span
-from simswarm.runner.client import Clients
-from simswarm.runner.operator import set_availability
+from simswarm.runner.events.client import Clients
+from simswarm.runner.events.operator import set_availability
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.waiting import POLL_INTERVAL, compute_time_limit, explain_unready, is_ready
+from simswarm.runner.state.waiting import (
+    POLL_INTERVAL,
+    compute_time_limit,
+    explain_unready,
+    is_ready,
+)
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant

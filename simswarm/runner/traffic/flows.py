@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from simswarm.runner.applications import ServiceDirectory
-from simswarm.runner.outages import OutageDetector, build_failure_fields
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic.applications import ServiceDirectory
+from simswarm.runner.traffic.outages import OutageDetector, build_failure_fields
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.networks import explain_unreachable_service

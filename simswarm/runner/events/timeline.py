@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Any
 
-from simswarm.runner.event_executor import EventExecutor, UndoAction
+from simswarm.runner.events.event_executor import EventExecutor, UndoAction
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.events import EventTimes
 from simswarm.scenario.grammar.cel import Condition
