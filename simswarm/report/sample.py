@@ -259,18 +259,3 @@ def ecdf(
     )
     figure.set_figheight(figure.get_figheight() + 0.19 * wrap_legend_labels(figure))
     return Drawing(figure, ("sample", "seconds", "share", "censored"), rows)
-
-
-def build_quantile_rows(samples: Mapping[str, Sample]) -> list[dict[str, Cell]]:
-    """Return one table row per sample, with its run counts and its quantiles in seconds."""
-    rows: list[dict[str, Cell]] = []
-    for name, sample in samples.items():
-        row: dict[str, Cell] = {"sample": name, "runs": sample.size, "censored": len(sample.waited)}
-        if sample.partial:
-            row["partial"] = sample.partial
-        for percent in (1, 10, 50, 90, 99):
-            row[f"p{percent}"] = sample.quantile(percent / 100)
-        row["min"] = min(sample.reached, default=None)
-        row["max"] = sample.quantile(1.0)
-        rows.append(row)
-    return rows

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.report.figure import read_csv
-from simswarm.report.sample import Sample, build_quantile_rows, compute_wilson_interval, ecdf
+from simswarm.report.sample import Sample, compute_wilson_interval, ecdf
 
 seconds = st.floats(0.001, 1000, allow_nan=False)
 
@@ -60,10 +60,6 @@ def test_a_figure_comes_with_its_numbers(tmp_path):
     assert "svg" in svg.read_text()[:200]
     rows = read_csv(csv)
     assert [row["sample"] for row in rows if float(row["share"]) > 0].count("3 managers") == 3
-    assert build_quantile_rows(samples)[0] == {
-        "sample": "3 managers", "runs": 3, "censored": 1, "p1": 9.5, "p10": 9.5, "p50": 12.0,
-        "p90": None, "p99": None, "min": 9.5, "max": None,
-    }  # fmt: skip
 
 
 def test_the_same_data_gives_the_same_files(tmp_path):

@@ -4,7 +4,7 @@
     python -m tools.benchmarks.gossip --peers 10  10 of them are on that network
     python -m tools.benchmarks.gossip --swarm --nodes 100
 
-Without `--swarm` the nodes only gossip (`sim/gossip_group.py`). With it they are a whole swarm in
+Without `--swarm` the nodes only gossip (`tools/gossip_group.py`). With it they are a whole swarm in
 which a service with a published port grows by one task a second. Forming isn't measured. The sizes
 are measured alternately, so that a change in the machine's load affects all of them.
 
@@ -25,9 +25,9 @@ import simswarm
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.gossip.agent import Packet
 from simswarm.worlds.sim.digest import Digest
-from simswarm.worlds.sim.gossip_group import Delivery, GossipGroup
 from simswarm.worlds.sim.kernel import SimEnvironment
 from tools.benchmarks.machine import bare_calls, max_rss
+from tools.gossip_group import Delivery, GossipGroup
 from tools.papers.experiment import table
 
 WARM_UP = 4

@@ -13,7 +13,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipMessage
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.timing import MAX_HEALTH_SCORE, WITHOUT_LIFEGUARD, Tuning
-from simswarm.worlds.sim.gossip_group import Delivery, GossipGroup, MemberStateChange
+from tools.gossip_group import Delivery, GossipGroup, MemberStateChange
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 MEMBERS, ALPHA, BETA = 128, 5, 6

@@ -12,7 +12,7 @@ from random import Random
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.gossip.memberlist import MemberState
-from simswarm.worlds.sim.gossip_group import GossipGroup
+from tools.gossip_group import GossipGroup
 from tools.papers.experiment import Runs, at_least, quantile, table
 
 RECORDED = Path(__file__).resolve().parents[2] / "tests/data/vectors/gossip-figures.json"

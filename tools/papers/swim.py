@@ -9,7 +9,7 @@ from statistics import fmean, median, stdev
 
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.timing import PROBE_INTERVAL, WITHOUT_LIFEGUARD, Tuning
-from simswarm.worlds.sim.gossip_group import GossipGroup
+from tools.gossip_group import GossipGroup
 from tools.papers.experiment import Runs, at_least, beside, table
 
 SENT = {6: 2.08, 13: 2.12, 20: 2.10, 28: 2.00, 36: 2.02, 44: 1.98, 52: 2.13, 56: 1.98}

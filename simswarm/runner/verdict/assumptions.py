@@ -22,9 +22,8 @@ from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.write import format_flow_style as one_line
 from simswarm.scenario.memory_usage import has_memory_usage
-from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario, actions
+from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
 from simswarm.scenario.model.applications import TAKES, Application
-from simswarm.scenario.model.images import ImageChange
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import Services
@@ -81,17 +80,6 @@ def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner)
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
         arp_borrowers=frozenset(traffic.servers.arp_borrowers),
     )
-
-
-def list_image_settings(image: str, scenario: Scenario) -> list[ImageBehaviour | ImageChange]:
-    """Return an image's initial settings, and the changes that the scenario's events make."""
-    settings: list[ImageBehaviour | ImageChange] = [scenario.image(image)]
-    for event in scenario.events:
-        if isinstance(event.action, actions.ChangeImages | actions.Push):
-            changes = event.action.images
-            if change := changes.get(find_matching_image_name(image, changes)):
-                settings.append(change)
-    return settings
 
 
 def find_image_entries(images: Iterable[str], scenario: Scenario) -> Iterator[str]:

@@ -7,7 +7,7 @@ import pytest
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.gossip.agent import StateExchange
 from simswarm.swarm.gossip.networkdb import BulkSync
-from simswarm.worlds.sim.gossip_group import GossipGroup
+from tools.gossip_group import GossipGroup
 
 JOIN = 7 * SECOND
 

@@ -13,7 +13,7 @@ from simswarm.swarm.gossip.agent import Packet
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.networkdb import Change, TableEvent
 from simswarm.swarm.gossip.timing import Tuning
-from simswarm.worlds.sim.gossip_group import GossipGroup
+from tools.gossip_group import GossipGroup
 
 DATA = Path(__file__).resolve().parents[2] / "data" / "vectors" / "gossip-figures.json"
 FIGURES = {

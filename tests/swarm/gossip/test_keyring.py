@@ -7,7 +7,7 @@ import pytest
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.gossip.keyring import NO_KEY, KeyRing
 from simswarm.swarm.gossip.memberlist import MemberState
-from simswarm.worlds.sim.gossip_group import GossipGroup
+from tools.gossip_group import GossipGroup
 
 
 def ring_after(*rotations: int) -> KeyRing:
