@@ -34,7 +34,7 @@ from pathlib import Path
 import msgspec
 
 from simswarm.cli.app import run as simswarm
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario

@@ -14,8 +14,8 @@ from simswarm.cli.state import print_result, print_text, put
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from simswarm.analysis.explain import Explanation
     from simswarm.report.task_path import TaskPath
-    from simswarm.runner.results.explain import Explanation
     from simswarm.swarm.base.trace import TraceRecord
     from simswarm.swarm.manager.scheduler.explain import Decision
 
@@ -53,7 +53,7 @@ def explain(
         simswarm explain last task web.3 --at 41s
         simswarm explain last request 110
     """
-    from simswarm.runner.results.explain import explain_task
+    from simswarm.analysis.explain import explain_task
     from simswarm.scenario.loading.load import load_locked
 
     if what == "request":
@@ -95,8 +95,8 @@ def _explain_recorded_task(records: Iterable[TraceRecord], name: str) -> None:
 
 
 def _explain_request(bundle: str, number: str) -> None:
+    from simswarm.analysis.explain import trace_request
     from simswarm.report.request import explain_request
-    from simswarm.runner.results.explain import trace_request
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)

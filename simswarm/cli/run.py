@@ -131,7 +131,7 @@ def run(
     scenario = load_scenario(find_scenario(file), changes, runnable=True)
     meta: dict[str, Any] = {"settings": redact_secret_options(set, None)[0]}
     if fork_at is not None:
-        from simswarm.runner.events.fork import fork_scenario
+        from simswarm.runner.fork import fork_scenario
 
         scenario = fork_scenario(
             scenario, parse_time_option(fork_at, "--fork-at"), with_ or [], seed

@@ -38,7 +38,7 @@ FORBIDDEN_IMPORTS = [
     ("swarm.pki.encryption", "secrets"),
     ("runner.runner", "simswarm.hunt"),
     ("hunt.search", "tests"),
-    ("runner.events.fork", "simswarm.analysis.audit"),
+    ("runner.fork", "simswarm.analysis.audit"),
     ("live.runner", "simswarm.analysis.audit"),
     *(("swarm.manager.routing", module) for module in IO_MODULES),
 ]

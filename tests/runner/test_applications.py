@@ -12,7 +12,7 @@ import pytest
 
 from simswarm.cli.app import run as cli
 from simswarm.report.story import Story
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_locked, load_scenario

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.analysis.explain import explain_task
 from simswarm.check.invariant import Invariant
 from simswarm.report.history import RunHistory
 from simswarm.report.timeline import build_event_labels
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle, find_first_difference
-from simswarm.runner.results.explain import explain_task
 from simswarm.runner.runner import NotConverged, ScenarioRunner, play
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.scenario.loading.load import load_scenario

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 import simswarm
+from simswarm.analysis.explain import explain_task
 from simswarm.cli.app import run
-from simswarm.runner.results.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 
 FIDELITY = Path(__file__).resolve().parents[2] / "scenarios" / "fidelity"

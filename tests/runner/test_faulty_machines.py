@@ -89,7 +89,7 @@ def test_damage_is_found_at_the_next_boot_and_stays():
     told = "\n".join(run.story())
     assert "disk of m2 is damaged: wal/" in told
     assert "m2 can't rejoin: wal/" in told
-    assert not run.result["nodes"]["m2"]["up"]
+    assert run.result["nodes"]["m2"]["status"] == "down"
 
 
 def test_a_worker_that_lost_its_disk_rejoins_as_a_new_node():

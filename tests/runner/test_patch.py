@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.runner.events.fork import fork_scenario
 from simswarm.runner.faults.budget import keeps_quorum
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND

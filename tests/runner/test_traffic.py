@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as cli
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.state.requests import RequestLog

@@ -7,7 +7,7 @@ import re
 import pytest
 
 import simswarm
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.run import lock_scenario
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.files.yamltext import Document
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.runner import play
 from simswarm.scenario.cluster_assumptions import assumed_settings, cluster_assumptions
 from simswarm.scenario.loading.load import (

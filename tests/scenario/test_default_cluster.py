@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import (
     check,

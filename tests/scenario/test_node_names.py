@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.files.problems import ScenarioErrors
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.loading.load import load_scenario
 
 HEAD = 'simswarm: 1\nstack: {services: {web: {image: "web:1", ports: ["80:80"]}}}\n'

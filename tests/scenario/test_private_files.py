@@ -11,7 +11,7 @@ import simswarm
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run
 from simswarm.runner.cluster import Cluster
-from simswarm.runner.events.fork import fork_scenario
+from simswarm.runner.fork import fork_scenario
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles

@@ -14,11 +14,11 @@ from io import StringIO
 from itertools import chain
 from typing import IO, Any
 
-from simswarm.runner.results.recorded_digest import format_digest_lines
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
 from simswarm.scenario.loading.write import format_event_line, format_scenario, format_scenario_data
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.recorded_digest import format_digest_lines
 from simswarm.swarm.base.time import Instant, format_duration
 from simswarm.worlds.sim.world import World
 

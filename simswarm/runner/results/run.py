@@ -21,11 +21,6 @@ from simswarm.check.invariant import Invariant
 from simswarm.files.userfiles import refuse_overwriting_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
-from simswarm.runner.results.recorded_digest import (
-    RecordedDigest,
-    compare_digest,
-    format_digest_lines,
-)
 from simswarm.runner.results.result import MODEL_VERSION, Json
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
@@ -33,6 +28,11 @@ from simswarm.scenario.assumptions import Assumption, format_assumption_lines
 from simswarm.scenario.grammar.targets import Named, find_name_in_two_groups
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Cluster, Event, Scenario
+from simswarm.scenario.recorded_digest import (
+    RecordedDigest,
+    compare_digest,
+    format_digest_lines,
+)
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
 from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.base.trace import TraceRecord

@@ -35,7 +35,7 @@ def test_the_limit_is_as_far_from_the_measured_value_as_the_margin_says():
 
 def test_broken_connections_have_their_own_axis():
     scenario = simswarm.load_scenario(find_scenario("idle-connections-break"))
-    assert build_axis(scenario, "10 idle minutes don't") == ("broken connections", 0)
+    assert build_axis(scenario, "10 idle minutes don't")[:2] == ("broken connections", 0)
 
 
 def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.analysis.explain import explain_task
 from simswarm.report.viewer.tracks import Tracks
-from simswarm.runner.results.explain import explain_task
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.shipped import get_shipped_directory
 from simswarm.swarm.base.time import SECOND

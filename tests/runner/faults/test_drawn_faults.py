@@ -11,7 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.runner.events.fork import fork_scenario
 from simswarm.runner.faults import budget, expand
 from simswarm.runner.faults.budget import (
     count_peak_faulty_managers,
@@ -20,6 +19,7 @@ from simswarm.runner.faults.budget import (
     keeps_quorum,
 )
 from simswarm.runner.faults.forms import FORMS
+from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.grammar.targets import Group, Named, Target
 from simswarm.scenario.loading.load import load_locked, load_scenario

@@ -7,7 +7,7 @@ this is exactly what it saw.
     filters   in order; a node counts for the first one that it fails
     ranks     recent failures (if 5 or more), active tasks of the service, all active tasks
 
-The time of the decision is determined in `runner/results/explain.py`.
+The time of the decision is determined in `analysis/explain.py`.
 """
 
 from __future__ import annotations
