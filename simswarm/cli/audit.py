@@ -360,7 +360,7 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
     """
     from simswarm.cli.init import read_running_swarm
     from simswarm.live.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
-    from simswarm.runner.journal import compute_short_id
+    from simswarm.runner.results.journal import compute_short_id
 
     copy = SwarmCopy(read_running_swarm(None), with_env=False, with_configs=False)
     files = copy.files() if with_services else copy.build_nodes_only_scenario()
@@ -387,7 +387,7 @@ def _compute_stack_hash(
     env_files: Sequence[Path] | None,
 ) -> str:
     """Return a short hash that distinguishes this stack from others with the same file name."""
-    from simswarm.runner.journal import compute_short_id
+    from simswarm.runner.results.journal import compute_short_id
 
     paths = [identify_file(file, out) for file in (*files, on, *(env_files or ())) if file]
     return compute_short_id({"files": paths, "variables": redact_secret_options(None, env)[1]})

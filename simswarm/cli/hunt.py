@@ -195,7 +195,7 @@ def hunt(
     limit = _parse_budget(budget)
     first, last = _choose_seed_range(seeds, endless=limit is not None)
     from simswarm.hunt.search import Search, get_journal_directory
-    from simswarm.runner.journal import lock_default_directory, lock_directory
+    from simswarm.runner.results.journal import lock_default_directory, lock_directory
 
     root = out or HUNTS
     folder = get_journal_directory(target, first, last, root)
@@ -409,7 +409,7 @@ def _shrink_failing_seed(
     """Shrink the failing scenario of a seed, saving the smallest result after every step."""
     from simswarm.cli.counterexamples import save_counterexample, track_shrinking_progress
     from simswarm.hunt.target import ManagersTarget
-    from simswarm.runner.journal import compute_short_id
+    from simswarm.runner.results.journal import compute_short_id
 
     # Different scenarios may have the same name, as a scenario and its counterexample do.
     suffix = "" if isinstance(target, ManagersTarget) else f"-{compute_short_id(target.about)}"

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from simswarm.analysis.sweep.table import Table
     from simswarm.report.figure import Drawing
-    from simswarm.runner.journal import Row
     from simswarm.runner.results.bundle import Bundle
+    from simswarm.runner.results.journal import Row
     from simswarm.scenario.model import Scenario
     from simswarm.swarm.base.trace import TraceRecord
 

@@ -55,7 +55,7 @@ def shrink(
         track_shrinking_progress,
     )
     from simswarm.cli.show import format_run_command
-    from simswarm.runner.journal import compute_short_id
+    from simswarm.runner.results.journal import compute_short_id
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)

@@ -23,7 +23,7 @@ from pathlib import Path
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, UNKNOWN, Outcome
 from simswarm.hunt.target import Target
 from simswarm.runner import executor
-from simswarm.runner.journal import Journal, Row, build_run_parameters, compute_short_id
+from simswarm.runner.results.journal import Journal, Row, build_run_parameters, compute_short_id
 
 QUEUED_CHUNKS = 2
 """The number of jobs to keep queued, in addition to the running jobs."""

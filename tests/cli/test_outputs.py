@@ -20,7 +20,7 @@ from simswarm.analysis.audit.output.saving import save_generated_file, save_scen
 from simswarm.cli.app import COMMANDS, run
 from simswarm.files import userfiles
 from simswarm.lab import hashseed
-from simswarm.runner.journal import Journal
+from simswarm.runner.results.journal import Journal
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import FailedPrecondition
 

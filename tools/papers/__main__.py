@@ -15,7 +15,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from simswarm.runner.journal import lock_directory
+from simswarm.runner.results.journal import lock_directory
 from simswarm.swarm.base.errors import SimswarmError
 from tools.origin import written_by
 from tools.papers import demers, elections, lifeguard, networkdb, swim

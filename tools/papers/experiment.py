@@ -10,7 +10,7 @@ from pathlib import Path
 from time import process_time
 from typing import Any
 
-from simswarm.runner.journal import Journal, build_run_parameters, compute_short_id
+from simswarm.runner.results.journal import Journal, build_run_parameters, compute_short_id
 
 BATCH = 100
 """The number of trials for each line of the journal."""

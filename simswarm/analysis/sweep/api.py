@@ -18,7 +18,7 @@ from simswarm.api import resolve_scenario
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
 from simswarm.runner.executor import create_process_pool
-from simswarm.runner.journal import Row, lock_directory
+from simswarm.runner.results.journal import Row, lock_directory
 from simswarm.runner.results.run import warn_of_private_files
 from simswarm.runner.runner import require_supported_scenario
 from simswarm.scenario.grammar import quantities

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.files.userfiles import open_file
-from simswarm.runner.journal import Journal, Row
+from simswarm.runner.results.journal import Journal, Row
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.scenario.loading.variables import describe_unused_variable, find_used_variables

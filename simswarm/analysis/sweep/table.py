@@ -32,7 +32,7 @@ from simswarm.report.sample import (
     compute_wilson_interval,
     ecdf,
 )
-from simswarm.runner.journal import Row
+from simswarm.runner.results.journal import Row
 from simswarm.scenario.assumptions import format_assumption_lines
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import derive_expectation_names

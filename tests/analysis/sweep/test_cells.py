@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from simswarm.analysis.sweep.job import expand_grid, measure, split_runs
 from simswarm.analysis.sweep.sweep import plan
-from simswarm.runner.journal import Journal, build_run_parameters
+from simswarm.runner.results.journal import Journal, build_run_parameters
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 

@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from simswarm.runner.journal import Journal, lock_directory
+from simswarm.runner.results.journal import Journal, lock_directory
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs.changes import Change, Site, draw, locate, sites_under
 from tools.benchmarks.random_bugs.planting import Planter
