@@ -45,7 +45,10 @@ def test_the_story_does_not_call_the_update_complete(rolled_back):
 
 
 def test_a_sweep_counts_the_rollback(rolled_back):
-    assert describe_run(rolled_back) == ["the update of web was rolled back"]
+    assert describe_run(rolled_back) == [
+        "event 2 (update) didn't go as written",  # The run ends before it.
+        "the update of web was rolled back",
+    ]
 
 
 def test_the_update_is_not_expected_to_be_complete():

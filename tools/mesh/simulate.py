@@ -118,7 +118,8 @@ def _list_events(case: Case, trace: Trace) -> Iterator[Event]:
                 yield Event(at, task, "listen", node)
             case "engine.health", _ if record.get("healthy"):
                 yield Event(at, task, "healthy", node)
-            case "overlay.record", action if node in ENTRIES:
+            # The recorded service wasn't part of a stack, so it had no default network.
+            case "overlay.record", action if node in ENTRIES and record.get("network") == "ingress":
                 yield Event(at, task, _TABLE_CHANGES[action], node)
             case "process.crash", _:
                 yield from (Event(at, task, "crash", node) for task in crashed)

@@ -82,7 +82,7 @@ def test_a_finding_has_its_line_its_fix_as_yaml_and_the_label_that_accepts_it(re
 def test_text_from_a_stack_is_never_markup(report):
     first, *others = report.entries
     place = first.finding.place._replace(file=ATTACK)
-    finding = replace(first.finding, message=ATTACK, cause=ATTACK, place=place)
+    finding = replace(first.finding, impact=ATTACK, cause=ATTACK, place=place)
     entries = (replace(first, finding=finding), *(replace(e, accepted=ATTACK) for e in others))
     body = render_body(replace(report, name=ATTACK, entries=entries, unchecked=(ATTACK,)))
     assert "<img" not in body
