@@ -35,6 +35,7 @@ SOURCES = (
     "files/userfiles.py",
     "swarm/**/*.py",
     "worlds/**/*.py",
+    "worlds/sim/machine/known_images.toml",
 )
 """The parts of simswarm that run inside a host."""
 LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
