@@ -298,6 +298,8 @@ def test_stubs_and_real_images_leave_the_records_of_a_simulation(machine, images
     def lives(trace):
         found = {}
         for record in (one for one in trace if one.kind.startswith("engine.")):
+            if record.kind == "engine.network":
+                continue  # Its id is random, and Docker's own swarm doesn't record it.
             # Engines differ in whether they stop a container that has ended.
             if record.get("action", None) not in ("stop", "remove"):
                 fields = {name: value for name, value in record.fields if name != "task"}
