@@ -116,6 +116,7 @@ LINES = gzip.decompress(RECORDING.read_bytes()).splitlines()[:300]
 
 @FAST
 @given(spoilt_lines(LINES))
+@pytest.mark.slow
 def test_any_recording_is_read_or_refused(tmp_path, content):
     path = tmp_path / "recording.jsonl"
     path.write_bytes(content)

@@ -74,6 +74,7 @@ def parts_of(good, name):
         return json.loads(source.read(name))
 
 
+@pytest.mark.slow
 def test_a_zip_bomb_is_not_unpacked(codes):
     assert set(codes(views__0099=b"0" * 100_000_000).values()) == {2}
 
@@ -99,6 +100,7 @@ def test_a_trace_that_unpacks_to_too_much_is_refused(codes, monkeypatch, ending)
     assert ends == {"trace --node m2": 2}
 
 
+@pytest.mark.slow
 def test_a_long_trace_is_read_however_well_it_was_packed(good):
     line = b'{"t":1,"node":"m1","kind":"x","text":"%s"}\n' % (b"a" * 1_000)
     packed = gzip.compress(line * 100_000, 1)

@@ -42,6 +42,7 @@ def special(request, tmp_path, monkeypatch):
     ],
     ids=" ".join,
 )
+@pytest.mark.slow
 def test_a_command_refuses_a_special_file(words, special, tmp_path, capsys):
     (tmp_path / "stack.yaml").write_text(f"{SCENARIO}stack: ./special\n")
     (tmp_path / "config.yaml").write_text(SCENARIO + STACK.replace("FILE", "./special"))

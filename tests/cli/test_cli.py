@@ -355,6 +355,7 @@ def test_check_reports_everything_at_once_and_exits_with_2(cli, here):
     assert cli("check", "--explain", "e101")[1].startswith("E101: ")
 
 
+@pytest.mark.slow
 def test_the_demo_is_the_leader_crash(cli):
     code, out, _ = cli("demo")
     assert code == 0
@@ -397,6 +398,7 @@ def test_doctor_names_a_stale_docker_host(cli, monkeypatch):
     assert "not found at /gone.sock (DOCKER_HOST)" in cli("doctor")[1]
 
 
+@pytest.mark.slow
 def test_version_schema_and_doctor_describe_the_installation(cli):
     assert cli("--version")[1].startswith("simswarm 0.")
     assert "model version" in cli("--version")[1]

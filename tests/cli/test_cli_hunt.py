@@ -185,6 +185,7 @@ def test_a_finding_is_reported_with_its_necessary_faults(capsys, tmp_path):
     assert run(["check", str(path)]) == 0
 
 
+@pytest.mark.slow
 def test_a_hunt_that_was_stopped_continues_with_the_same_command(capsys, tmp_path):
     words = ["--profile", "no-faults", "--seeds", "1..40", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:

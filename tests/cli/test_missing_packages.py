@@ -92,12 +92,14 @@ def test_the_install_command_fits_the_environment(
 @pytest.mark.parametrize(
     "code", ["from simswarm import lab; lab.plans", "from simswarm.testing import SwarmMachine"]
 )
+@pytest.mark.slow
 def test_a_module_names_the_extra_it_misses(code, tmp_path):
     done = python(code, ("hypothesis",), tmp_path)
     assert "needs the extra [test], but hypothesis is not" in done.stderr.splitlines()[-1]
 
 
 @pytest.mark.parametrize("missing", [tuple(EXTRAS), ("starlette", "uvicorn", "greenlet")])
+@pytest.mark.slow
 def test_help_and_star_imports_omit_names_whose_extra_is_missing(missing, tmp_path):
     code = (
         "import simswarm.lab, simswarm.testing\n"

@@ -152,6 +152,7 @@ def test_every_output_option_is_listed():
         "serve --tcp :0 --tls-cert web.env --tls-ca web.env --tls-key key.txt --record key.txt",
     ],
 )
+@pytest.mark.slow
 def test_no_output_option_overwrites_an_input(line, bundle, capsys, monkeypatch):
     shutil.copy(bundle, "bundle.yaml")
     monkeypatch.delattr(Auditor, "audit")  # The refusal must come before the work.

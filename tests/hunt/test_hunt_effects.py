@@ -54,6 +54,7 @@ def test_every_member_of_three_is_killed_at_every_effect(node, lose):
 
 
 @pytest.mark.parametrize(("mutant", "bug"), [("D09", "StorageCorrupt"), ("D14", "durable before")])
+@pytest.mark.slow
 def test_the_kill_loop_finds_a_planted_bug(mutant, bug):
     """A torn tail stops the boot; an acknowledgement doesn't wait for the disk."""
     with planted(mutant), pytest.raises(AssertionError, match=bug):

@@ -182,6 +182,7 @@ class Dying(Executor):
         return future
 
 
+@pytest.mark.slow
 def test_a_dead_worker_is_reported_and_finished_work_is_kept(tmp_path):
     search = Search(ManagersTarget("no-faults"), 1, 30, folder=tmp_path)
     with pytest.raises(

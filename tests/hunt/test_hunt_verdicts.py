@@ -121,6 +121,7 @@ def test_a_datagram_that_a_healed_link_delayed_is_no_alarm():
         Late(1000, 5000, "any", 400_000),
     ],
 )
+@pytest.mark.slow
 def test_the_time_for_recovery_begins_when_delays_are_over(fault):
     assert play(Plan(clients=1, think=200, stable=True, faults=(fault,))).verdict == PASSED
 

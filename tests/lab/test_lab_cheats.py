@@ -57,6 +57,7 @@ def test_a_correct_raft_passes_every_stage(stage):
 
 @pytest.mark.parametrize("promises", ["all", "safety"])
 @pytest.mark.parametrize("cheat", [*FINDINGS, cheats.SharesAndChatters])
+@pytest.mark.slow
 def test_a_hunt_finds_a_cheat_with_a_plan_that_shows_it_again(cheat, promises):
     report = lab.hunt(cheat, promises=promises, budget=0)
     assert report.findings

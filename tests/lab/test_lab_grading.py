@@ -94,6 +94,7 @@ def test_the_documented_program_passes_only_if_it_reads_its_log(tmp_path):
         ("i=0; while [ $i -lt 9000000 ]; do i=$((i+1)); done", "every step returns", "computed"),
     ],
 )
+@pytest.mark.slow
 def test_a_program_that_misbehaves_violates_an_invariant(script, invariant, words, monkeypatch):
     monkeypatch.setattr(hangs, "STEP_SECONDS", 0.5)
     with lab.program("sh", "-c", f"read boot; {script}") as program:
@@ -276,6 +277,7 @@ def test_trust_grades_without_isolation_and_says_so(grade, capsys):
     assert "isn't isolated" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_silent_program_gets_no_points_for_safety(grade):
     script = "#!/bin/sh\nwhile read line; do echo []; done\n"
     code, results = grade(script, "[{name: a, seeds: 1, promises: safety}]", "mine.py")
@@ -349,6 +351,7 @@ def test_a_submission_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_
 
 
 @pytest.mark.parametrize("submission", ["mine.py:Node", ".:mine.Node"], ids=["isolated", "trusted"])
+@pytest.mark.slow
 def test_importing_a_ready_made_raft_gets_no_points_and_a_reason(grade, capsys, submission):
     source = """
 from importlib import import_module

@@ -111,6 +111,7 @@ class Careless:
         return []
 
 
+@pytest.mark.slow
 def test_one_member_that_saves_before_it_responds_survives():
     report = lab.hunt(Alone, members=1, seeds=100)
     assert report.held, str(report)

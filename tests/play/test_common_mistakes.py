@@ -28,6 +28,7 @@ DEPLOY = f"{INIT}docker stack deploy -c s.yml s\n"
         ("nginx", False),
     ],
 )
+@pytest.mark.slow
 def test_only_a_shell_without_a_terminal_restarts_forever(arguments: str, exits: bool) -> None:
     transcript = run_script(
         f"{INIT}docker service create -d --name a {arguments}\nsleep 20\ndocker service ps a"

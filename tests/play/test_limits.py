@@ -37,6 +37,7 @@ STACK = "{services: {a: {image: nginx, deploy: {replicas: 5000}}}}"
         ("docker swarm update --dispatcher-heartbeat 1ns", "heartbeat to at least"),
     ],
 )
+@pytest.mark.slow
 def test_an_excessive_event_is_refused_without_a_trace(line: str, message: str) -> None:
     transcript = run_script(SETUP + line)
     assert transcript.last.status == 1

@@ -99,6 +99,7 @@ def test_exit_in_a_function_ends_the_command_but_stays_on_the_node():
     assert (call.output, call.status, following.output) == ("", 3, "node2\n")
 
 
+@pytest.mark.slow
 def test_a_long_session_has_no_limit_on_its_number_of_commands():
     transcript = run_script("true\n" * 1100 + "echo still here")
     assert transcript.last.output == "still here\n"
@@ -143,6 +144,7 @@ def test_watch_ends_after_ten_seconds_even_if_its_command_fails():
         pytest.param("while true; do sleep 600; done", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.slow
 def test_an_endless_command_fails_at_a_limit_and_the_session_continues(command):
     endless, following = run_script(f"{command}\necho next\n").commands
     assert endless.status == 1

@@ -32,6 +32,7 @@ async def complete(lesson: Lesson, *, seed: int = 1, hesitation_seconds: int = 0
 
 
 @each_lesson
+@pytest.mark.slow
 def test_each_step_is_done_by_its_command_and_not_by_a_wrong_or_failed_one(lesson: Lesson) -> None:
     asyncio.run(complete(lesson))
 

@@ -62,6 +62,7 @@ def test_a_figure_comes_with_its_numbers(tmp_path):
     assert [row["sample"] for row in rows if float(row["share"]) > 0].count("3 managers") == 3
 
 
+@pytest.mark.slow
 def test_the_same_data_gives_the_same_files(tmp_path):
     samples = {"a": Sample((1.0, 2.0))}
     first = ecdf("T", "s", samples).save(tmp_path / "first")

@@ -230,6 +230,7 @@ def test_only_known_actions_carry_service_definitions():
 
 
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
+@pytest.mark.slow
 def test_an_action_takes_effect_and_appears_in_the_story(verb):
     run = run_example(verb).run
     assert run.verdict == "pass", run.why_undecided

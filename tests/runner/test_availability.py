@@ -271,6 +271,7 @@ until: 6s
         ("db", "quorum", "link: {loss: 100%, only: overlay}", "api can't reach db"),
     ],
 )
+@pytest.mark.slow
 def test_without_traffic_a_service_is_down_with_what_it_must_call(call, state, event, cause):
     (found,) = simswarm.run(CHAIN % (call, state, event)).expectations
     assert found.verdict == ("fail" if cause else "pass")

@@ -102,6 +102,7 @@ def test_an_update_ends_a_download(event, verdict):
     ("lost", "name", "verdict"),
     [("w1", "web", "fail"), ("w1", "db", "undecided"), ("", "web", "pass"), ("", "db", "pass")],
 )
+@pytest.mark.slow
 def test_the_middle_of_a_chain_dies(lost, name, verdict):
     behind = {"api": service("node.hostname == w1"), "db": service("node.hostname == w2")}
     traffic = [

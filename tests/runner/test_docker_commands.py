@@ -187,6 +187,7 @@ BEGINNINGS = st.sampled_from(
         max_size=8,
     )
 )
+@pytest.mark.slow
 def test_any_commands_are_carried_out_or_refused(shop, lines):
     swarm = Cluster(1, 1, network="perfect")
     for line in ["service create --name web nginx", "secret create pw ./pw", *lines]:

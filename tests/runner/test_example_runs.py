@@ -20,6 +20,7 @@ def test_an_example_file_passes(path):
     assert run.verdict == "pass", run.result["expectations"]
 
 
+@pytest.mark.slow
 def test_the_examples_of_the_page_on_networks_end_as_it_says():
     requests, topology = map(simswarm.run, PAGE)
     assert (requests.verdict, topology.verdict) == ("fail", "pass")

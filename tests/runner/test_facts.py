@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -182,6 +183,7 @@ STEPS = st.one_of(
 
 @settings(max_examples=150, deadline=None)
 @given(st.lists(STEPS, max_size=25))
+@pytest.mark.slow
 def test_incremental_counts_equal_a_full_recount(steps):
     """Random histories of tasks, nodes and specs; the end state is then counted from nothing."""
     state: dict[str, object] = {"n1": a_node(1), "n2": a_node(2), "s1": a_service()}

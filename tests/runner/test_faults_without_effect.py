@@ -43,6 +43,7 @@ def run(*events: str) -> simswarm.Run:
         ("at: 2s, image: {'web:1': {healthy: never}}, for: 1300ms", "no task used"),
     ],
 )
+@pytest.mark.slow
 def test_a_fault_without_effect_leaves_a_run_undecided_unless_it_may_fail(event, reason):
     undecided = run(f"{{id: it, {event}}}", SCALE)
     (premise,) = undecided.unmet_premises

@@ -44,6 +44,7 @@ def is_down(done: Run, node: str) -> bool:
     ("only", "fail", "down"),
     [("overlay", True, False), ("raft", False, True), ("gossip", True, False)],
 )
+@pytest.mark.slow
 def test_each_port_has_its_own_effect(only, fail, down):
     """The only task is on w2. Without port 4789 requests that enter at w1 time out; without 7946 w1
     forgets the task and refuses them; without 2377 only the managers notice."""

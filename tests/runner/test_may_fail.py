@@ -61,6 +61,7 @@ def write_scenario(*events: str, expect: str = "at_end: time > 1") -> str:
         ("when: raft.members == 1, crash: w1", "true from the start"),
     ],
 )
+@pytest.mark.slow
 def test_an_event_without_effect_leaves_a_run_undecided_unless_it_may_fail(event, reason):
     run = simswarm.run(write_scenario(f"{{id: it, {event}}}"))
     (premise,) = run.unmet_premises

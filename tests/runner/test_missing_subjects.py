@@ -49,6 +49,7 @@ def check(expectation: str):
         ("never: \"tasks['NAME'].state == 'failed'\"", "web.1", "web.11"),
     ],
 )
+@pytest.mark.slow
 def test_a_misspelled_name_leaves_the_expectation_undecided(template, name, typo):
     assert check(template.replace("NAME", name)).verdict == "pass"
     result = check(template.replace("NAME", typo))

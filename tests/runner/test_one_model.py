@@ -47,6 +47,7 @@ def run(web: dict[str, Any], **keys: Any) -> simswarm.Run:
         ({"image": "shop/alpine:3"}, {}, "pass"),
     ],
 )
+@pytest.mark.slow
 def test_a_service_converges_only_if_its_command_keeps_running(web, image, verdict):
     assert run(web, images={web["image"]: image}, expect=CONVERGED).verdict == verdict
 
@@ -115,6 +116,7 @@ def test_a_health_check_that_sends_a_request_needs_a_server(check, running):
     assert run(web, until="8s", expect=expect).verdict == "pass"
 
 
+@pytest.mark.slow
 def test_time_zero_waits_for_a_job_that_sleeps_and_not_for_a_server_that_never_comes():
     services = {
         "job": {"image": "alpine", "command": "sleep 900", "deploy": {"mode": "replicated-job"}},

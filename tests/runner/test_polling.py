@@ -153,6 +153,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.slow
 def test_requests_and_warnings_follow_the_providers_rules(
     case: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -220,6 +221,7 @@ API_CASES = {
 @pytest.mark.parametrize(
     ("engine", "proxy", "backend", "is_refused"), API_CASES.values(), ids=API_CASES
 )
+@pytest.mark.slow
 def test_engine_29_refuses_the_api_version_of_old_traefik(
     engine: str,
     proxy: dict[str, Any],

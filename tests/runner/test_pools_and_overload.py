@@ -80,6 +80,7 @@ def interrupt(event: dict[str, Any], **keys: Any) -> Run:
         ({"crash": {"target": "w2", "lose": "nothing"}, "for": "10s"}, "drop"),
     ],
 )
+@pytest.mark.slow
 def test_a_pool_replaces_a_connection_that_the_server_has_closed(event, sigterm, db):
     done = interrupt(event, db=db, images={"app:1": {"sigterm": sigterm}})
     assert flow_of(done)["failed"] == 0

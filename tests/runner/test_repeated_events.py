@@ -71,6 +71,7 @@ def test_the_measured_value_is_the_worst_of_separate_events(within):
         ("12s..tick", (21,), (19,)),
     ],
 )
+@pytest.mark.slow
 def test_each_occurrence_has_its_own_window(window, times_outside, times_inside):
     events = (
         f"{TICK}, {{id: nap, every: {{period: 10s, times: 3}}, pause: m3, for: 2s}}, "

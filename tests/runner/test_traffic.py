@@ -336,6 +336,7 @@ def test_a_request_waits_a_moment_for_a_missing_peer_entry(missing, errors):
 CAREFUL = UPDATE.format(order="start-first", health=CHECK).replace("dnsrr", "vip")
 
 
+@pytest.mark.slow
 def test_a_careful_update_breaks_persistent_connections_and_loses_no_request():
     limits = [
         {"availability": {"service": "web", key: 0, "during": "update..update + 30s"}}
@@ -385,6 +386,7 @@ def test_the_digest_includes_gossip_and_successful_requests():
     assert run(texts[0]).digest == digests[0]
 
 
+@pytest.mark.slow
 def test_a_fork_has_the_same_gossip_and_requests_until_it_begins():
     plain = run("traffic: [{to: web, rate: 50/s, timeout: 1s}]\nuntil: 15s\n")
     fork = play(

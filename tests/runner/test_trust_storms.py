@@ -120,6 +120,7 @@ TURN = [{"at": "5s", "docker": "swarm ca --rotate"}, {"at": "20s", "demote": "m3
         ("set_trust", "w1 believes in other roots"),
     ],
 )
+@pytest.mark.slow
 def test_a_node_that_does_not_follow_its_swarm_is_detected(name, what):
     assert left_behind(played(1, TURN)) == []
     patch = Patch()

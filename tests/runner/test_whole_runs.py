@@ -59,6 +59,7 @@ def test_a_shipped_scenario_passes_and_names_nothing_unknown(name):
     assert all(outcome.line for outcome in run.expectations)
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_run_and_another_seed_another():
     first, second, other = (simswarm.run("leader-crash", seed=seed) for seed in (7, 7, 8))
     assert first.digest == second.digest != other.digest

@@ -138,6 +138,7 @@ def test_a_target_reads_back(value):
 
 
 @given(st.lists(TARGETS, min_size=1, max_size=4).map(tuple))
+@pytest.mark.slow
 def test_targets_read_back(value):
     assert targets.parse_targets(targets.serialize_targets(value)) == value
 

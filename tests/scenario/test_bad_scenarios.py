@@ -48,6 +48,7 @@ def test_there_are_at_least_forty_bad_scenarios():
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.slow
 def test_every_problem_is_found_at_its_location_with_its_hint(path):
     assert expected(path, "expect"), "states nothing"
     assert seen(check(path), path) == expected(path, "expect")

@@ -142,6 +142,7 @@ X = "image: 'x:1', "
         ("/a", X + "volumes: ['v:/v']", "  volumes: {v: {driver_opts: {o: bind, device: '$V'}}}"),
     ],
 )
+@pytest.mark.slow
 def test_a_value_that_swarm_acts_on_is_not_hidden(tmp_path, name, value, service, rest):
     (tmp_path / "keys").mkdir()
     (tmp_path / "keys/key.pem").write_text("key")

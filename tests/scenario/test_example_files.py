@@ -34,6 +34,7 @@ def test_an_example_loads_and_checks_without_an_error(path):
 
 
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
+@pytest.mark.slow
 def test_the_lock_of_an_example_reads_back_without_other_files(path, tmp_path):
     scenario = load_scenario(path)
     locked = tmp_path / "locked.yaml"

@@ -25,6 +25,7 @@ def parts(base: type[FrozenModel] = FrozenModel) -> Iterator[type[FrozenModel]]:
 
 
 @pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.slow
 def test_a_shipped_scenario_survives_its_lock(name):
     scenario = load_scenario(SHIPPED[name])
     assert load_scenario(format_locked_scenario(scenario)) == scenario

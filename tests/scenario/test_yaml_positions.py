@@ -130,6 +130,7 @@ def test_merged_keys_cannot_fill_the_memory(first):
         ("a: {<<: [1, 2]}", "E001"),
     ],
 )
+@pytest.mark.slow
 def test_an_invalid_merge_is_refused(text, code):
     with pytest.raises(ScenarioErrors) as raised:
         Document(text, "file")

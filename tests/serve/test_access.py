@@ -29,6 +29,7 @@ def status(connection, path="/_ping", **headers):
             return response.status
 
 
+@pytest.mark.slow
 def test_sockets_are_for_their_owner_alone(server):
     assert [path.stat().st_mode & 0o777 for path in server.folder.iterdir()] == [0o600] * 8
 

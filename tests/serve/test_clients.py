@@ -43,6 +43,7 @@ def test_a_stack_converges_survives_a_second_deploy_and_is_removed(server, sh, s
     assert sh("docker network ls -q") == networks
 
 
+@pytest.mark.slow
 def test_create_shows_progress_and_exec_sees_secrets(server, sh, client):
     sh("printf hunter2 | docker secret create pw -")
     flags = "--name web --mode global --secret pw --update-monitor 1ms"

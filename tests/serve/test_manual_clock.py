@@ -77,6 +77,7 @@ def test_a_container_follows_its_command_during_an_advance(docker_swarm, api):
 
 
 @pytest.mark.parametrize("speed", [0, 10, "max"])
+@pytest.mark.slow
 def test_timestamps_stay_and_work_as_cursors(docker_swarm, api, speed):
     api.create("web", "sh", "-c", "echo one; sleep 5; echo two; sleep 9999")
     docker_swarm.advance("30s")

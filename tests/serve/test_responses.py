@@ -61,6 +61,7 @@ def container(server):
         (spec(container={"Privileges": {"CredentialSpec": {"Config": "x"}}}), 400, "RuntimeTarget"),
     ],
 )
+@pytest.mark.slow
 def test_an_invalid_service_is_refused(server, body, status, text):
     answer = server.send("POST", "/services/create", body)
     assert answer.status == status
@@ -223,6 +224,7 @@ def small(tmp_path_factory):
         ("unknown", {"Image": "other", "Args": ["--x"]}, "running", 0, None),
     ],
 )
+@pytest.mark.slow
 def test_a_container_runs_the_program_of_its_image(small, name, container, state, code, output):
     small.post("/services/create", spec(name, container, {"RestartPolicy": {"Condition": "none"}}))
     small.advance("10s")

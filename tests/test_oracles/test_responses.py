@@ -159,6 +159,7 @@ events:
         (volumes, "remove_volume", FailedPrecondition, "volume rm"),
     ],
 )
+@pytest.mark.slow
 def test_a_refusal_without_a_reason_is_found(monkeypatch, module, function, error, command):
     monkeypatch.setattr(module, function, raising(error("no")))
     messages = [

@@ -108,6 +108,7 @@ A_B = (("a", "b"),)
 
 
 @pytest.mark.parametrize("message", BUGS)
+@pytest.mark.slow
 def test_a_planted_bug_is_found(monkeypatch, message):
     check, *bug = BUGS[message]
     monkeypatch.setattr(*bug)

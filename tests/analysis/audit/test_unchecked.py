@@ -98,6 +98,7 @@ def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
         ({"stop_grace_period": "9999h", "sysctls": {"vm.swappiness": 1}}, Baseline()),
     ],
 )
+@pytest.mark.slow
 def test_no_wait_outlasts_the_time_limit(tmp_path, monkeypatch, keys, experiment):
     monkeypatch.setattr(observation, "TIME_LIMIT", MINUTE)
     setup = set_up(tmp_path, **keys)

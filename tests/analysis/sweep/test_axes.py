@@ -38,6 +38,7 @@ def test_broken_connections_have_their_own_axis():
     assert build_axis(scenario, "10 idle minutes don't")[:2] == ("broken connections", 0)
 
 
+@pytest.mark.slow
 def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "limits.yaml").write_text(SCENARIO)

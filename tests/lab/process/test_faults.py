@@ -49,6 +49,7 @@ def contents(main, *faults):
     return {results_of(main, *faults, seed=seed)[-1] for seed in range(8)}
 
 
+@pytest.mark.slow
 def test_a_kill_keeps_written_data_but_no_buffer_and_runs_no_finally():
     assert contents(write_once, kill()) == {"synced\nwritten\n"}
 
@@ -65,6 +66,7 @@ def test_lost_data_does_not_return_at_a_later_boot():
         assert later == [first, first]
 
 
+@pytest.mark.slow
 def test_syncing_the_directory_does_not_sync_a_renamed_file():
     def main(adapter):
         new, state = Path(adapter.folder, "new"), Path(adapter.folder, "state")

@@ -217,6 +217,7 @@ def log_files(folder):
         log_files,
     ],
 )
+@pytest.mark.slow
 def test_a_program_gets_the_results_of_the_real_system(program, tmp_path):
     (simulated,) = results_of(lambda adapter: list(program(Path(adapter.folder))))
     assert simulated == list(program(tmp_path))

@@ -64,6 +64,7 @@ def interrupt():
         (interrupt, KeyboardInterrupt),
     ],
 )
+@pytest.mark.slow
 def test_the_standard_library_is_as_it_was(end, error):
     class Member(Quiet):
         async def main(self):
@@ -227,6 +228,7 @@ def test_a_loop_without_any_call_is_a_violation(monkeypatch):
     assert lab.run_plan(Loops, ONE).invariant == "every step returns"
 
 
+@pytest.mark.slow
 def test_waiting_for_a_real_lock_is_a_violation_with_its_line(monkeypatch):
     lock = threading.Lock()
 

@@ -51,6 +51,7 @@ def test_a_message_comes_back_equal_and_with_the_same_bytes(message, data):
 
 @settings(max_examples=50, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(st.data())
+@pytest.mark.slow
 def test_proposals_and_log_records_come_back(data):
     proposal = data.draw(values(Proposal))
     assert codec.decode_proposal(codec.encode_proposal(proposal)) == proposal
@@ -128,6 +129,7 @@ def test_an_invalid_message_is_refused(frame):
 
 @settings(max_examples=300)
 @given(st.data())
+@pytest.mark.slow
 def test_damaged_frames_decode_or_are_refused(data):
     """Nothing else: no other exception, however the bytes are mangled."""
     message = data.draw(st.sampled_from(MESSAGES).flatmap(values))

@@ -73,6 +73,7 @@ def test_a_search_continues_after_the_seeds_it_has_tried(journal):
     assert list(searches(journal, options(only=["E12"], cpu=60.0)))
 
 
+@pytest.mark.slow
 def test_violations_of_the_correct_code_are_no_findings(journal, monkeypatch):
     accused = BUGS["R07"].targets["main"]("R07")
     monkeypatch.setitem(BUGS["R07"].targets, "main", lambda bug: accused)
@@ -121,6 +122,7 @@ def test_a_catalogue_has_its_own_page_with_a_budget_in_hunts(journal, tmp_path):
     assert "E05" not in page
 
 
+@pytest.mark.slow
 def test_pages_count_what_was_not_found(journal, tmp_path):
     journal.add(search("E05", seed=7, invariant="election safety"))
     journal.add(search("E23", cpu=60.0))

@@ -23,6 +23,7 @@ def cases() -> list[Any]:
 
 
 @pytest.mark.parametrize("case", cases())
+@pytest.mark.slow
 def test_component_responds_as_the_real_one_did(case):
     assert agrees(case["component"], case["input"], case["expect"])
 

@@ -186,6 +186,7 @@ RISKS = {
 
 
 @pytest.mark.parametrize("case", RISKS)
+@pytest.mark.slow
 def test_a_change_that_endangers_mounted_data_is_a_risk(tmp_path, case):
     old, new, kind, text = RISKS[case]
     (risk,) = find_risks(tmp_path, old, new)
