@@ -127,6 +127,7 @@ def test_any_recording_is_read_or_refused(tmp_path, content):
 @pytest.mark.parametrize(
     "word", ["$(touch mark)", "`touch mark`", "${A:-$(touch mark)}", "; touch mark"]
 )
+@pytest.mark.slow
 def test_no_command_in_a_stack_is_run(tmp_path, monkeypatch, word):
     monkeypatch.chdir(tmp_path)
     spec = {"image": "nginx", "command": word, "environment": {"A": word}, "entrypoint": word}

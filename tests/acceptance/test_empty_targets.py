@@ -30,6 +30,7 @@ def played(*events: str, **more):
         "partition: [[m9], [w1]]",
     ],
 )
+@pytest.mark.slow
 def test_a_node_that_has_not_joined_yet_is_reported_with_its_line(action):
     run = played(f"{{at: 1s, {action}}}", JOINS_LATER)
     assert run.verdict == "undecided"

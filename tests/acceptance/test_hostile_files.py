@@ -43,6 +43,7 @@ def ends(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.parametrize("trap", ["yaml", "key", "pickle", "python"])
+@pytest.mark.slow
 def test_no_file_that_is_opened_is_executed(trap, ends, tmp_path):
     hostile = traps(tmp_path / "mark")[trap]
     file = tmp_path / "file.yaml"

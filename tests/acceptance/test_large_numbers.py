@@ -95,6 +95,7 @@ def test_a_run_does_not_wait_for_weeks_unless_it_is_asked_to(settings):
         f"sweep leader-crash --jobs {HUGE}",
     ],
 )
+@pytest.mark.slow
 def test_options_have_limits(line, capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert run(line.split()) == 2

@@ -57,6 +57,7 @@ def test_the_history_checker_refuses_a_special_file(special, capsys):
     assert special in said or "directory" in said
 
 
+@pytest.mark.slow
 def test_a_docker_command_that_reads_a_special_file_fails(special, tmp_path):
     (tmp_path / "secret.yaml").write_text(SCENARIO + SECRET.replace("FILE", "special"))
     done = simswarm.run(tmp_path / "secret.yaml")

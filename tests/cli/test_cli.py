@@ -82,6 +82,7 @@ def again(said: str) -> str:
     return line.removeprefix("  again").strip()
 
 
+@pytest.mark.slow
 def test_the_printed_rerun_command_repeats_the_same_run(cli, here):
     (here / "my swarm's.yaml").write_text((here / "tiny.yaml").read_text())
     words = ["--set", 'images={"nginx": {start: 3s}}', "--set", "cluster.workers=2"]
@@ -228,6 +229,7 @@ def test_a_nondeterministic_run_exits_with_5_and_names_the_step(cli, monkeypatch
     assert "elsewhere  t=" in out
 
 
+@pytest.mark.slow
 def test_replay_is_the_same_run_and_says_so(cli, here):
     cli("run", "tiny.yaml", "-q")
     code, out, _ = cli("replay", "last", "--verify")
@@ -238,6 +240,7 @@ def test_replay_is_the_same_run_and_says_so(cli, here):
     assert json.loads(out)["digest"] == newest(here).result["digest"]
 
 
+@pytest.mark.slow
 def test_replay_names_the_first_record_that_differs(cli, here, monkeypatch):
     from simswarm.runner.events import timeline
 
@@ -308,6 +311,7 @@ def test_a_trace_file_holds_the_same_records(cli, here):
     assert (here / "t.ndjson").read_bytes().splitlines() == list(bundle.lines())
 
 
+@pytest.mark.slow
 def test_diff_of_a_fork_names_the_event(cli):
     cli("run", "tiny.yaml", "-q")
     assert cli("run", "tiny.yaml", "-q", "--fork-at", "12s", "--with", "pause: m2")[0] == 0
@@ -365,6 +369,7 @@ def test_the_demo_is_the_leader_crash(cli):
     assert "worker-crash" in cli("demo", "--list")[1]
 
 
+@pytest.mark.slow
 def test_the_list_of_demos_begins_with_the_questions_of_the_lessons(cli):
     lines = cli("demo", "--list")[1].splitlines()
     assert [line for line in lines if line[:1].isalpha()][:2] == ["teaching", "incidents"]
@@ -564,6 +569,7 @@ def test_run_prints_its_first_line_before_it_imports_the_simulator(here):
         assert printed.index("reading tiny.yaml") < printed.index(package)
 
 
+@pytest.mark.slow
 def test_a_large_run_reports_within_a_second_and_stays_the_same():
     scenario = load_scenario("simswarm: 1\ncluster: {managers: 1, workers: 99}\n")
     runner, reports = ScenarioRunner(scenario), []
@@ -601,6 +607,7 @@ def press_ctrl_c_before(monkeypatch, owner, name: str) -> None:
         (Run, "save", (), "pass"),
     ],
 )
+@pytest.mark.slow
 def test_ctrl_c_keeps_bundle_and_trace_in_every_phase(
     cli, here, monkeypatch, owner, name, flags, verdict
 ):
@@ -641,6 +648,7 @@ def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, mon
 
 
 @pytest.mark.parametrize("kind", ["*", "process.crash", "live.waited"])
+@pytest.mark.slow
 def test_a_trace_as_json_has_the_records_of_its_lines(cli, kind):
     cli("run", "tiny.yaml", "-q")
     lines = cli("trace", "last", "--kind", kind)[1].splitlines()

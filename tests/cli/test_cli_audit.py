@@ -107,6 +107,7 @@ def test_only_new_findings_that_are_not_accepted_fail(capsys):
     assert all(text.startswith("limitation: ") for text in skipped.values())
 
 
+@pytest.mark.slow
 def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
     results = []
 
@@ -131,6 +132,7 @@ def test_a_closed_pipe_changes_neither_the_exit_code_nor_the_files():
     assert (process.returncode, Path("fixes.yml").exists()) == (1, True)
 
 
+@pytest.mark.slow
 def test_a_constraint_that_no_node_can_satisfy_is_a_finding(capsys):
     placement = "    deploy: {placement: {constraints: [node.role == nobody]}}\n    volumes"
     Path("stack.yml").write_text(DB.replace("    volumes", placement))

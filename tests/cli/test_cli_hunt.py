@@ -52,6 +52,7 @@ def run_seeds(search: Search, count: int) -> None:
     search.done.add(chunk, run_chunk(chunk))
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found_saved_and_replayed(capsys, tmp_path):
     code, said = answer(capsys, "--mutant", "e05", "-j", "1", "--out", str(tmp_path))
     assert code == 1

@@ -79,6 +79,7 @@ def test_the_scenario_itself_goes_to_stdout(capsys, folder):
     assert run(["check", "small.yaml"]) == 0
 
 
+@pytest.mark.slow
 def test_a_run_that_passed_has_nothing_to_shrink(capsys):
     assert run(["run", "late.yaml", "--set", "events.off.at=100s", "-q"]) == 0
     assert run(["shrink", "last"]) == 2
@@ -86,6 +87,7 @@ def test_a_run_that_passed_has_nothing_to_shrink(capsys):
     assert run(["shrink", "nowhere.swrun"]) == 2
 
 
+@pytest.mark.slow
 def test_a_hunts_bundle_is_shrunk_too(capsys, folder):
     target = ManagersTarget("swarm", "E05")
     found = target.reproduce_failure(probe(target).seed)
@@ -142,6 +144,7 @@ def test_shrinking_keeps_the_scenario_file_of_the_run(capsys, folder):
     assert (folder / "late.yaml").read_text() == SCENARIO
 
 
+@pytest.mark.slow
 def test_a_hunt_warns_of_a_command_that_fails_without_faults(capsys, folder):
     (folder / "typo.yaml").write_text(
         "simswarm: 1\ncluster: {managers: 1, workers: 0}\nevents:\n"
@@ -187,6 +190,7 @@ def test_a_full_swarm_without_faults_passes(capsys):
     assert json.loads(capsys.readouterr().out)["runs"] == 3
 
 
+@pytest.mark.slow
 def test_the_smallest_so_far_is_kept_when_shrinking_is_stopped(capsys, folder, monkeypatch):
     assert run(["run", "late.yaml", "-q"]) == 1
     capsys.readouterr()

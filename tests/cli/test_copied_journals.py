@@ -42,6 +42,7 @@ def test_a_sweep_resumes_in_a_renamed_project_but_not_in_a_copy(project, monkeyp
     assert run(SWEEP) == 1
 
 
+@pytest.mark.slow
 def test_a_hunt_refuses_a_copied_journal(project, monkeypatch, capsys):
     assert run(HUNT) == 0
     monkeypatch.chdir(shutil.copytree(project, project.with_name("copy")))

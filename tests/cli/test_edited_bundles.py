@@ -59,6 +59,7 @@ def original(tmp_path, monkeypatch) -> Path:
         ("meta.json", lambda data: data.replace(b'"seed": 1', b'"seed": 2'), "meta.json: seed"),
     ],
 )
+@pytest.mark.slow
 def test_a_replay_exposes_a_forgery(original, capsys, monkeypatch, part, change, words):
     edited = edit_bundle(original, part, change)
     assert bool(Bundle(Path(edited)).edited_parts) == (part != "meta.json")

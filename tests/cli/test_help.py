@@ -29,6 +29,7 @@ def read_help(name, capsys):
 
 
 @pytest.mark.parametrize("name", ALL_COMMANDS)
+@pytest.mark.slow
 def test_the_example_names_the_command_and_uses_only_existing_options(name, capsys):
     section = re.search(r"^  Example:\n((?:    .*\n)+)", read_help(name, capsys), re.MULTILINE)
     assert section is not None
@@ -48,6 +49,7 @@ def test_the_example_names_the_command_and_uses_only_existing_options(name, caps
 
 
 @pytest.mark.parametrize("name", ALL_COMMANDS)
+@pytest.mark.slow
 def test_every_parameter_has_a_description_and_no_python_type(name, capsys):
     assert not re.search(r"<(list|str|int|path)|\bNone\b", read_help(name, capsys))
     for parameter in ALL_COMMANDS[name].params:

@@ -32,6 +32,7 @@ def test_the_right_digest_passes(file, capsys):
 
 
 @pytest.mark.parametrize("options", ["", "--seed 1", "--until 2s", "--fork-at 1s"])
+@pytest.mark.slow
 def test_a_wrong_digest_exits_with_5_and_so_does_its_bundle(file, capsys, options):
     assert run(["run", "t.yaml", *options.split()]) == 5
     out = capsys.readouterr().out

@@ -85,6 +85,7 @@ def test_last_is_a_run_that_was_saved_elsewhere():
     ("option", "warning"),
     [("--grid=cluster.workers=0", "until is not varied"), ("--set=until=2s", "overrides until")],
 )
+@pytest.mark.slow
 def test_a_conflict_with_the_scenarios_grid_is_reported(option, warning, capsys):
     Path("slow.yaml").write_text(SLOW_PULL + "sweep: {seeds: 1..1, grid: {until: [1s]}}")
     run(["sweep", "slow.yaml", "-j1", option])

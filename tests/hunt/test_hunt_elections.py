@@ -55,6 +55,7 @@ LEFT_BEHIND = Plan(
         ("E32", SPLIT, "election timeouts start elections"),
     ],
 )
+@pytest.mark.slow
 def test_a_broken_election_rule_is_detected(id, plan, invariant):
     assert play(plan).verdict == PASSED
     with planted(id):

@@ -30,6 +30,7 @@ def found_within(id: str, seeds: int):
 
 
 @pytest.mark.parametrize("id", QUICK)
+@pytest.mark.slow
 def test_a_planted_bug_is_found_by_the_invariant_it_breaks(id):
     failure = found_within(id, 400)
     assert failure is not None
@@ -90,6 +91,7 @@ def test_shrinking_keeps_to_its_budget():
     assert shrinker.runs <= 5
 
 
+@pytest.mark.slow
 def test_a_search_stops_at_the_first_violation_and_can_resume():
     # in this process, so that nothing is planted in another test's worker
     with ThreadPoolExecutor(1) as pool:

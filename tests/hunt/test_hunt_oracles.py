@@ -79,6 +79,7 @@ def found_in(plan: Plan) -> str:
     return play(plan).invariant
 
 
+@pytest.mark.slow
 def test_without_a_planted_bug_the_same_plans_pass():
     for plan in (QUIET, SNAPSHOTS, CHANGES, READS):
         assert play(plan).verdict == PASSED, plan
@@ -501,6 +502,7 @@ def test_a_transfer_that_never_ends_is_detected():
         assert found_in(plan) in ("progress", "leadership transfers end")
 
 
+@pytest.mark.slow
 def test_a_joint_configuration_that_is_never_left_is_detected():
     change = Change(500, "replace", "m1", "m4", joint=True)
     by_itself, by_order = (

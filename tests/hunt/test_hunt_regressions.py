@@ -195,6 +195,7 @@ FOUND: dict[str, Plan] = {
 
 
 @pytest.mark.parametrize("story", FOUND)
+@pytest.mark.slow
 def test_past_findings_do_not_recur(story):
     outcome = play(FOUND[story])
     assert outcome.verdict == PASSED, (outcome.invariant, outcome.message)

@@ -38,6 +38,7 @@ def test_a_search_stops_at_the_first_violation():
     assert found.totals.runs < 400
 
 
+@pytest.mark.slow
 def test_a_search_goes_through_all_seeds_where_nothing_fails():
     clean = searched(Search(ManagersTarget("no-faults"), 3, 27))
     assert (clean.totals.runs, clean.next_seed, clean.is_complete) == (25, 28, True)
@@ -207,6 +208,7 @@ def test_a_probe_stops_when_its_budget_or_its_seeds_are_used_up():
     assert (nothing.found, nothing.seeds) == (False, 7)
 
 
+@pytest.mark.slow
 def test_figures_add_up():
     parts = [run_chunk(Chunk(ManagersTarget("churn"), first, 5)) for first in (1, 6)]
     both = Totals()

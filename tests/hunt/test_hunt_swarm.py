@@ -74,6 +74,7 @@ def test_every_event_drawn_can_be_run_and_ends_within_its_window(profile, seed, 
         assert window[0] <= event.at <= event.at + (event.undo_after or 0) <= window[1]
 
 
+@pytest.mark.slow
 def test_hunts_aim_at_the_leader_and_have_few_faults_or_many():
     drawn = [generate_fault_events(scenario_of(), seed, "swarm") for seed in range(60)]
     aimed = [event for events in drawn for event in events if "leader" in format_event_line(event)]
@@ -134,6 +135,7 @@ def test_the_most_severe_failure_comes_first(monkeypatch):
     assert "broken" in outcome.failure.message
 
 
+@pytest.mark.slow
 def test_the_control_is_the_scenario_without_its_faults():
     faulty = TWO.replace(
         "- {at: 5s, note: nothing}", "- {id: off, at: 29s, crash: [m1, m2], for: 50s}"
@@ -226,6 +228,7 @@ def test_shrinking_keeps_to_its_budget():
     assert shrinker.runs <= 4
 
 
+@pytest.mark.slow
 def test_events_that_only_end_a_window_are_left_out():
     text = """\
 simswarm: 1
@@ -244,6 +247,7 @@ expect:
     assert [event.id for event in load_scenario(small.text).events] == ["a"]
 
 
+@pytest.mark.slow
 def test_events_after_a_violation_are_removed(monkeypatch):
     # an invariant that breaks 12 s into the run, if somebody was paused before
     def broken(runner, *rest):
@@ -285,6 +289,7 @@ def test_hunts_in_shipped_scenarios_give_files_that_reproduce(name):
 
 
 @pytest.mark.usefixtures("swarm_mutants")
+@pytest.mark.slow
 def test_a_scenario_may_ask_for_a_planted_bug_and_a_hunt_finds_it():
     update = '{at: 5s, update: {service: web, image: "w:2"}}'
     stack = '{services: {web: {image: "w:1"}}}'

@@ -84,6 +84,7 @@ def test_an_invariant_counts_its_own_checks():
         ((Change(500, "learn", "m4"),), ["learners are promoted"]),
     ],
 )
+@pytest.mark.slow
 def test_a_rule_of_recovery_counts_only_if_its_subject_occurred(faults, checked):
     rules = ("leadership transfers end", "joint configurations end", "learners are promoted")
     outcome = play(Plan(spares=1, faults=faults))

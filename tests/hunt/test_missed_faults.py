@@ -46,6 +46,7 @@ def scenario(*events: str, settings: str = "") -> str:
         ("{at: 500ms, raft: {do: add, target: m2}}", "(voters: m1, m2, m3; learners: none)"),
     ],
 )
+@pytest.mark.slow
 def test_a_fault_that_never_happens_leaves_the_run_undecided(event, reason):
     run = simswarm.run(scenario(EFFECTIVE, event))
     (premise,) = run.unmet_premises

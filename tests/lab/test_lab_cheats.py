@@ -71,6 +71,7 @@ def test_a_cheat_is_found_as_a_program(cheat):
         assert lab.hunt(program, profile="process", promises="safety", budget=0).invariant
 
 
+@pytest.mark.slow
 def test_a_single_member_that_serves_only_late_meets_the_faults():
     report = lab.hunt(cheats.Late, members=1, seeds=20, budget=0)
     assert report.invariant in WRONG_ANSWERS
@@ -105,6 +106,7 @@ def test_every_run_requires_every_operation(op):
 
 
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.slow
 def test_all_commands_are_those_of_the_plans_clients(seed):
     commands = defaultdict(dict)
 
@@ -158,6 +160,7 @@ def test_a_hunt_whose_histories_cannot_be_checked_is_undecided(monkeypatch):
 
 
 @pytest.mark.parametrize("promises", ["all", "safety"])
+@pytest.mark.slow
 def test_a_constant_view_is_found(promises):
     class Constant(MyRaft):
         def view(self):

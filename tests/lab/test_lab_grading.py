@@ -61,6 +61,7 @@ def block(language):
 # ── programs ─────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 def test_a_class_behaves_the_same_as_a_program():
     with lab.program(sys.executable, "-m", HOST, lab_raft.__file__, "MyRaft") as program:
         for seed in (1, 2, 3, 5):
@@ -110,6 +111,7 @@ def test_the_memory_of_a_programs_children_counts(monkeypatch):
         assert "more than 40 MiB" in lab.run_plan(program, ONE).message
 
 
+@pytest.mark.slow
 def test_the_memory_of_a_member_counts_while_another_one_is_asked(monkeypatch):
     monkeypatch.setattr(child, "MAX_MEMORY", 40 << 20)
     monkeypatch.setattr(hangs, "STEP_SECONDS", 100)
@@ -271,6 +273,7 @@ def test_a_refused_call_leaves_no_results(grade, capsys, stages, submission, wor
     assert words in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_trust_grades_without_isolation_and_says_so(grade, capsys):
     code, results = grade(SERVICE, submission=".:mine.Node")
     assert (code, results["extra_data"]["isolated"]) == (0, False)
@@ -285,6 +288,7 @@ def test_a_silent_program_gets_no_points_for_safety(grade):
     assert results["tests"][0]["extra_data"]["invariant"] == "progress"
 
 
+@pytest.mark.slow
 def test_a_stage_can_insist_on_a_view(grade):
     assert grade(SERVICE, "[{name: a, members: 1, seeds: 1, needs_view: true}]")[0] == 1
 
@@ -371,12 +375,14 @@ Node = lab.adapt_raft(lab.VERSIONS["ada-corrected"])
     assert "existing Raft implementations" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_misspelt_class_is_reported_as_missing(grade, capsys):
     code, results = grade("class Node: pass", submission="mine.py:Ndoe")
     assert (code, results["score"]) == (1, 0)
     assert "define the class" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_the_sandbox_has_no_files_of_a_raft(isolation, grade):
     origins = [find_spec(name).origin for name in ("pysyncobj", "simswarm.raft", lab_raft.__name__)]
     origins += [origin.replace("/lib/", "/lib64/") for origin in origins]
@@ -406,6 +412,7 @@ def test_packages_and_clones_are_hidden_under_every_name_but_python_is_not(tmp_p
             assert any(map((root / name).is_relative_to, covers)) is (name in hidden), name
 
 
+@pytest.mark.slow
 def test_a_submission_gets_no_memory_that_escapes_its_limit(isolation, grade):
     source = """
 import ctypes, mmap, os
@@ -423,6 +430,7 @@ assert not found, found
     assert code == 0, results["tests"][0]["output"]
 
 
+@pytest.mark.slow
 def test_a_program_has_few_processes_and_leaves_none_behind(isolation, grade):
     marker = f"29.{os.getpid()}"
     script = f"#!/bin/sh\nfor n in $(seq 70); do setsid sleep {marker} & done; exit 70\n"

@@ -114,6 +114,7 @@ class Primary:
         return [lab.Save((given.data,)), lab.Response(given.id, output, self.durable)]
 
 
+@pytest.mark.slow
 def test_safety_alone_allows_a_standstill_but_no_lost_write():
     class Hasty(Primary):
         durable = False
@@ -178,6 +179,7 @@ def test_a_node_that_cannot_boot_is_reported_without_faults():
         assert lab.hunt(lambda setup: 1 / 0, seeds=[seed]).plan.faults == ()
 
 
+@pytest.mark.slow
 def test_a_single_member_that_responds_before_its_disk_is_found_in_twenty_runs():
     class Hasty(Primary):
         durable = False

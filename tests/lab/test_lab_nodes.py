@@ -307,6 +307,7 @@ def test_files_are_separate_and_saved_counts_them_all():
 
 @given(lab.plans(members=1, profile="process"))
 @settings(max_examples=40)
+@pytest.mark.slow
 def test_plans_are_a_strategy_of_hypothesis(plan):
     outcome = lab.run_plan(Alone, plan)
     assert not outcome.violated, outcome.message

@@ -41,6 +41,7 @@ def hunt(node, **settings):
 @pytest.mark.parametrize(
     ("node", "mild", "harsh"), [(InMemory, "never", "kill"), (Unsynced, "kill", "power")]
 )
+@pytest.mark.slow
 def test_a_node_is_checked_under_the_crash_model_that_it_assumes(node, mild, harsh):
     report = hunt(node, assumes=lab.Assumes(crash=mild))
     assert report.held
@@ -62,6 +63,7 @@ class Counting(InMemory):
 
 
 @pytest.mark.parametrize(("network", "found"), [("tcp", ""), ("datagrams", "no exception")])
+@pytest.mark.slow
 def test_tcp_neither_repeats_nor_reorders(network, found):
     assumes = lab.Assumes(network, "never")
     assert (
@@ -94,6 +96,7 @@ def test_a_node_learns_that_a_connection_broke(fault):
     assert lab.PeerLost("m2") in seen
 
 
+@pytest.mark.slow
 def test_clients_send_only_the_listed_commands_also_in_a_shrunk_plan():
     class Strict(InMemory):
         def serve(self, request):
@@ -110,6 +113,7 @@ def test_clients_send_only_the_listed_commands_also_in_a_shrunk_plan():
     assert lab.read_plan(write(Finding(plan))).ops == plan.ops
 
 
+@pytest.mark.slow
 def test_clients_can_send_hundreds_of_commands():
     report = hunt(
         Unsynced, seeds=4, clients=lab.Clients(commands=300), assumes=lab.Assumes(crash="kill")

@@ -139,6 +139,7 @@ def test_every_command_and_flag_has_a_description() -> None:
         ("--mode global-job alpine true", "0/0 (3/3 completed)"),
     ],
 )
+@pytest.mark.slow
 def test_create_waits_for_its_own_service_only(options: str, tasks: str) -> None:
     transcript = run_script(
         f"{SWARM}docker service create -d --name stuck --constraint node.id==x nginx\n"
@@ -166,6 +167,7 @@ def test_update_rollback_and_scale_wait_unless_detached_and_are_silent_if_quiet(
     ("options", "reason"),
     [("--constraint node.id==x nginx", "no suitable node"), ("alpine false", "non-zero exit (1)")],
 )
+@pytest.mark.slow
 def test_a_script_stops_waiting_after_two_minutes(options: str, reason: str) -> None:
     transcript, seconds = measure_last_command(f"{INIT}docker service create {options}")
     assert transcript.last.status == 124

@@ -107,6 +107,7 @@ def test_a_failed_command_prints_why_with_dockers_status(line, error):
     assert error in output
 
 
+@pytest.mark.slow
 def test_the_same_script_prints_the_same_bytes():
     script = TICKER + (
         "docker pull alpine\n"  # Otherwise `docker run` writes to two streams, in no fixed order.
@@ -156,6 +157,7 @@ def test_logs_show_the_real_content_of_a_secret():
         ("test $(docker exec $ID cat /etc/hostname) = $ID", 0, ""),
     ],
 )
+@pytest.mark.slow
 def test_exec_passes_on_its_programs_output_and_status(line, status, output):
     assert get_result(f"{WEB}{line}\n") == (status, output)
 
@@ -184,6 +186,7 @@ def test_a_script_stops_waiting_for_an_endless_program(command):
         ("-u postgres", 127, "not simulated"),
     ],
 )
+@pytest.mark.slow
 def test_exec_enforces_the_mode_of_a_secret(user, status, output):
     secret = "source=pw,uid=70,gid=80,mode=0440"
     create = f"docker service create -q --name db --user 1000:1000 --secret {secret} nginx\n"
@@ -230,6 +233,7 @@ def test_nslookup_prints_the_virtual_ip_or_the_address_of_each_task():
 
 
 @pytest.mark.parametrize(("verb", "code"), [("stop", 0), ("kill", 137), ("rm -f", 137)])
+@pytest.mark.slow
 def test_swarm_replaces_a_task_whose_container_is_ended_and_the_session_replays(verb, code):
     transcript = run_on_one_node(f"{WEB}docker {verb} $ID\nsleep 15\ndocker ps -q\n")
     assert len(transcript.last.output.split()) == 1

@@ -52,6 +52,7 @@ def test_two_containers_cannot_publish_the_same_port() -> None:
         ("sh -c 'sleep 1; httpd -f'", 0),
     ],
 )
+@pytest.mark.slow
 def test_a_command_without_a_server_refuses_connections(
     start: str, command: str, status: int
 ) -> None:

@@ -105,6 +105,7 @@ def test_a_long_session_has_no_limit_on_its_number_of_commands():
     assert transcript.last.output == "still here\n"
 
 
+@pytest.mark.slow
 def test_discarded_prompts_release_their_file_descriptors():
     def count_descriptors_after(sessions: int) -> int:
         for _ in range(sessions):
@@ -152,6 +153,7 @@ def test_an_endless_command_fails_at_a_limit_and_the_session_continues(command):
     assert following.output == "next\n"
 
 
+@pytest.mark.slow
 def test_an_endless_jq_program_times_out(monkeypatch):
     monkeypatch.setattr("simswarm.play.shell._FILTER_TIMEOUT_SECONDS", 0.5)
     endless, following = run_script("jq -n 'def f: f; f'\necho '{\"a\": 1}' | jq .a").commands
@@ -197,6 +199,7 @@ def test_a_pause_holds_a_running_command_but_not_one_that_is_typed_during_the_pa
     asyncio.run(pause_during_sleep())
 
 
+@pytest.mark.slow
 def test_the_same_script_and_seed_print_the_same_bytes():
     script = SWARM + (
         "docker service create --name web --replicas 3 -p 80:80 nginx\nsim crash node2\nsim wait\n"

@@ -119,6 +119,7 @@ def test_a_saved_session_replays_after_a_rewind_and_failed_commands(tmp_path):
         "docker service create --name blog --network net -e DB_HOST=db -p 80:80 wordpress\n",
     ],
 )
+@pytest.mark.slow
 def test_a_replay_or_rewind_infers_nothing_that_the_session_did_not(commands):
     script = f"docker swarm init\n{commands}curl localhost\n"
     transcript = run_script(script)
@@ -128,6 +129,7 @@ def test_a_replay_or_rewind_infers_nothing_that_the_session_did_not(commands):
     rewound.assert_replays()
 
 
+@pytest.mark.slow
 def test_a_saved_session_continues_from_its_end_and_can_be_rewound():
     first = run_script(WEB + "sleep 20\nsim crash node2\nsleep 5\nsim status\nsim save a.yaml\n")
     assert run_script("sim status\n", file="a.yaml").last.output == first.output("sim status")

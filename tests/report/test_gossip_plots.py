@@ -47,6 +47,7 @@ def test_wrong_entries_are_counted_over_time():
     assert [row[1:] for row in rows if row[0] == "missing"] == [(0, 0), (1, 2), (2, 1), (4, 0)]
 
 
+@pytest.mark.slow
 def test_plot_repeats_a_run_that_had_no_gossip(tmp_path):
     bundle = simswarm.run("""
 simswarm: 1

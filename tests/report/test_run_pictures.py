@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from simswarm.report.figure import read_csv
 from simswarm.report.history import RunHistory
 from simswarm.report.timeline import (
@@ -52,12 +54,14 @@ def test_a_crashed_manager_has_no_role():
     ]
 
 
+@pytest.mark.slow
 def test_running_tasks_are_counted_by_engine_truth_and_end_with_their_node(tmp_path):
     csv = plot_running_tasks(RECORDS, 60.0).save(tmp_path / "tasks")[2]
     steps = [(float(row["seconds"]), int(row["running"])) for row in read_csv(csv)]
     assert steps == [(1.0, 1), (1.5, 2), (10.0, 1), (30.0, 2), (35.0, 1)]
 
 
+@pytest.mark.slow
 def test_the_lanes_show_every_manager(tmp_path):
     drawing = plot_raft_roles(RECORDS, 60.0)
     colours = [bar.get_facecolor() for bar in drawing.figure.axes[0].patches[-4:]]

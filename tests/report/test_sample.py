@@ -53,6 +53,7 @@ def test_the_share_interval_is_wilsons():
     assert (round(low, 4), round(high, 4)) == (0.4902, 0.9433)
 
 
+@pytest.mark.slow
 def test_a_figure_comes_with_its_numbers(tmp_path):
     samples = {"3 managers": Sample((9.5, 12.0), (60.0,)), "5 managers": Sample((10.0,))}
     png, svg, csv = ecdf("Election", "seconds", samples).save(tmp_path / "election")

@@ -116,6 +116,7 @@ def test_a_request_to_a_node_that_loses_power_gets_no_reset():
         ("ignore", "10s", 0, 137),
     ],
 )
+@pytest.mark.slow
 def test_open_requests_at_a_stop(sigterm, grace, lost, code):
     """The task gets requests until 2 s before SIGTERM, and each takes 5 s."""
     done = run(
@@ -258,6 +259,7 @@ REPLACED = [{"at": "1s", "docker": "service update --force --update-order start-
 
 
 @pytest.mark.parametrize(("resolve", "until"), [("always", 0), ("10s", 10), ("once", 30)])
+@pytest.mark.slow
 def test_a_proxy_keeps_an_old_address_as_long_as_it_resolves(resolve, until):
     done = run(
         PROXIED,
@@ -419,6 +421,7 @@ def test_a_long_request_needs_few_steps(monkeypatch, size, takes, most):
     assert 0 < len(steps) < most
 
 
+@pytest.mark.slow
 def test_retries_that_fail_at_once_are_limited_and_freed(monkeypatch):
     monkeypatch.setattr(servers, "MAX_RETRIES_PER_SECOND", 30)
     retrying = {"web": {"calls": ["db"], "retries": 100}}
@@ -454,6 +457,7 @@ def test_a_storm_of_retries_is_bounded():
     assert servers.MAX_CALLS_PER_REQUEST <= len(calls) <= servers.MAX_CALLS_PER_REQUEST + len(names)
 
 
+@pytest.mark.slow
 def test_replays_and_forks_include_the_applications():
     def shop(takes: str) -> Run:
         return run(SHOP, applications={"web": {"calls": ["db"]}, "db": {"takes": takes}})

@@ -68,6 +68,7 @@ expect:
         ("deploy: {restart_policy: {condition: on-failure}}", "{exit: 1s}", "web runs 0 tasks"),
     ],
 )
+@pytest.mark.slow
 def test_the_run_begins_when_the_stacks_count_as_ready(service, image, opening):
     done = simswarm.run(text(service, image, "until: 1s"))
     assert done.verdict == "pass"
@@ -155,6 +156,7 @@ def test_progress_is_reported_while_it_waits_and_can_end_the_wait():
         ScenarioRunner(load_scenario(text(NOWHERE))).form(progress)
 
 
+@pytest.mark.slow
 def test_a_cluster_can_begin_converged():
     stack = {"services": {"web": {"image": "web:1"}}}
     swarm = simswarm.Cluster(1, 0, stack=stack, begin="converged")

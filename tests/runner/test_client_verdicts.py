@@ -140,6 +140,7 @@ def test_a_database_on_another_network_fails_the_clients(network, verdict):
 
 
 @pytest.mark.parametrize(("listen", "verdict"), [("2s", "pass"), ("30s", "fail")])
+@pytest.mark.slow
 def test_a_host_port_responds_before_the_first_health_check(listen, verdict):
     port = {"target": 80, "published": 80, "mode": "host"}
     check = {"test": ["CMD", "curl", "http://localhost/"], "interval": "30s"}

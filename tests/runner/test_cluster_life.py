@@ -148,6 +148,7 @@ events:
 """
 
 
+@pytest.mark.slow
 def test_mgr11_force_new_cluster_loses_entries_that_only_other_managers_had():
     result = run(
         LOST

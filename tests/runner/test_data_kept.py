@@ -48,6 +48,7 @@ def judged(events: str, more: str = "", **changes: str) -> ExpectationResult:
         ("", "fail", "db had no volume"),
     ],
 )
+@pytest.mark.slow
 def test_only_shared_storage_follows_a_task_to_another_node(volumes, verdict, words):
     found = judged(MOVE, volumes=volumes)
     assert (found.verdict, words in found.message) == (verdict, True)
@@ -82,6 +83,7 @@ def test_a_return_to_an_old_copy_is_a_loss_in_its_own_window(during, losses):
         ("crash: {target: w1, lose: disk}", "fail"),
     ],
 )
+@pytest.mark.slow
 def test_a_pinned_task_loses_its_data_only_with_the_disk(mode, crash, verdict):
     found = judged(f"{{at: 10s, {crash}}}", mode=mode, where=PINNED)
     assert found.verdict == verdict

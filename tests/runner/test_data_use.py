@@ -62,6 +62,7 @@ def test_a_start_first_update_fails_and_names_both_tasks():
         ({"db": postgres("pg:/x", image="minio/minio", deploy=PINNED | START_FIRST)}, [UPDATE]),
     ],
 )
+@pytest.mark.slow
 def test_two_servers_in_one_directory_fail(services, events):
     (kept,) = run(services, *events).expectations
     assert (kept.verdict, "both write to" in kept.message) == ("fail", True)
@@ -81,6 +82,7 @@ def test_two_servers_in_one_directory_fail(services, events):
         (postgres("pg:/var/www/html", image="wordpress:6", deploy=PINNED | {"replicas": 2}), None),
     ],
 )
+@pytest.mark.slow
 def test_one_server_for_each_directory_passes(db, other):
     result = run({"db": db} | ({"other": other} if other else {}), UPDATE)
     assert result.expectations[0].verdict == "pass"
@@ -182,6 +184,7 @@ def test_a_service_with_only_a_backup_volume_is_told_which_directory_has_none(ev
         ("redis-server --save 60 1 --appendonly no", "pass"),
     ],
 )
+@pytest.mark.slow
 def test_redis_without_persistence_loses_its_data(command, verdict):
     db = postgres("pg:/data", image="redis:7", command=command)
     assert run({"db": db}, UPDATE).expectations[0].verdict == verdict

@@ -66,6 +66,7 @@ def copies_of_each_task(one: ScenarioRunner) -> float:
 
 
 @pytest.mark.parametrize("is_large", [False, True])
+@pytest.mark.slow
 def test_a_message_that_a_live_node_would_refuse_ends_the_run(is_large, monkeypatch, request):
     if is_large:
         request.getfixturevalue("every_swarm_is_large")
@@ -97,6 +98,7 @@ def test_the_nodes_of_a_small_swarm_share_nothing():
 
 
 @pytest.mark.usefixtures("every_swarm_is_large")
+@pytest.mark.slow
 def test_a_large_swarm_shares_tasks_and_runs_the_same():
     sharing, plain = finished(), finished(shares_objects=False)
     assert (copies_of_each_task(sharing), copies_of_each_task(plain)) == (1, 2)

@@ -27,6 +27,7 @@ until: 60s
         ("to: m2, loss: 99%", "pass", "no election was needed"),
     ],
 )
+@pytest.mark.slow
 def test_only_a_leader_that_keeps_its_quorum_needs_no_election(fault, verdict, message):
     found_verdict, found_message = judge(fault)
 

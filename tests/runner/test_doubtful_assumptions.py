@@ -83,6 +83,7 @@ def test_a_recording_infers_no_calls_from_injected_commands(tmp_path):
         ("sokc", {"every": "1s", "asks": "managers"}, "pass"),
     ],
 )
+@pytest.mark.slow
 def test_a_misspelled_socket_proxy_leaves_expectations_undecided(host, resolve, verdict):
     sock = {"image": "socket:1", "volumes": SOCKET, "networks": ["front"], **on("manager")}
     data = build(
@@ -108,6 +109,7 @@ def test_a_misspelled_socket_proxy_leaves_expectations_undecided(host, resolve, 
         ([], {"traefik": {"resolve": "always"}}, "pass"),
     ],
 )
+@pytest.mark.slow
 def test_a_missing_port_label_is_undecided_if_traefiks_settings_are_unknown(
     labels, applications, verdict
 ):

@@ -13,5 +13,6 @@ SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-remove
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.slow
 def test_the_expectations_of_the_real_runs_hold(name):
     assert simswarm.run(DIRECTORY / f"{name}.yaml").verdict == "pass"

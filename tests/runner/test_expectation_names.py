@@ -96,6 +96,7 @@ def test_an_expectation_named_like_a_column_of_the_table_is_refused():
         plan(load_scenario(named))
 
 
+@pytest.mark.slow
 def test_the_name_of_a_failure_survives_when_others_are_left_out():
     scenario = load_scenario(FILE, runnable=True)
     shrinker = build_scenario_shrinker(scenario, run_scenario(scenario), budget=1)

@@ -44,6 +44,7 @@ def test_a_placement_is_explained_while_a_deposed_leader_is_paused(tmp_path: Pat
     assert [each.node for each in found.decision.candidates if each.chosen] == [found.node]
 
 
+@pytest.mark.slow
 def test_waiting_task_is_explained_filter_by_filter(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -66,6 +66,7 @@ def test_a_fault_without_effect_leaves_a_run_undecided_unless_it_may_fail(event,
         ("slow: {target: w1, service_time: 1s}", "slow: {target: w1, service_time: 0s}"),
     ],
 )
+@pytest.mark.slow
 def test_a_fault_that_another_event_ends_at_once_has_no_effect(fault, end):
     undecided = run(f"{{id: it, at: 1s, {fault}}}", f"{{at: 1s, {end}}}")
     (premise,) = undecided.unmet_premises
@@ -93,6 +94,7 @@ def test_a_fault_that_another_event_ends_at_once_has_no_effect(fault, end):
         "{at: 2s, image: {'api:1': {pull: 1s}}}, {at: 3s, docker: '--host w1 pull api:1'}",
     ],
 )
+@pytest.mark.slow
 def test_a_short_or_late_fault_counts_if_it_had_an_effect(event):
     assert run(event, SCALE).verdict == "pass"
 

@@ -109,6 +109,7 @@ def test_task_states_and_errors_agree_with_a_real_worker(replicas):
 
 
 @pytest.mark.parametrize("seed", range(1, 6))
+@pytest.mark.slow
 def test_a_full_worker_stays_ready_and_rejects_new_tasks(seed):
     run = simswarm.run(DATA / "full-disk-on-a-worker.yaml", seed=seed)
     assert run.result["verdict"] == "pass"
@@ -181,6 +182,7 @@ def test_a_promotion_waits_until_the_new_certificate_fits():
         ("{type: volume, source: nfs, target: /data}", "{state: volume}", False),
     ],
 )
+@pytest.mark.slow
 def test_only_requests_that_need_the_full_disk_fail(volumes, application, fails):
     run = simswarm.run(f"""
 simswarm: 1
@@ -236,6 +238,7 @@ expect:
         (f"image: redis, command: [--save, ''], deploy: {{{ON_WORKER}}}", "{}", "pass"),
     ],
 )
+@pytest.mark.slow
 def test_without_traffic_a_service_is_down_if_no_task_can_write(db, application, verdict):
     run = run_on_full_disk(db, application)
     assert [entry["verdict"] for entry in run.result["expectations"]] == [verdict, verdict]

@@ -65,6 +65,7 @@ def test_a_command_holds_a_part_of_the_trace(short, tmp_path, monkeypatch, words
     assert (tmp_path / written).read_bytes() == expected
 
 
+@pytest.mark.slow
 def test_saving_does_not_hold_the_packed_trace(short, tmp_path):
     random = Random(1)
     long = padded(short, [random.randbytes(SIZE // 2).hex() for _ in range(RECORDS // 2)])

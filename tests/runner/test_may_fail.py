@@ -86,6 +86,7 @@ def test_an_event_without_effect_leaves_a_run_undecided_unless_it_may_fail(event
         "{at: 1s, drain: w1, for: 5s}",
     ],
 )
+@pytest.mark.slow
 def test_one_success_is_enough(event):
     assert simswarm.run(write_scenario(event, CREATE)).verdict == "pass"
 

@@ -154,6 +154,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.slow
 def test_the_kernel_kills_exactly_the_expected_containers(case):
     images, events, expected = CASES[case]
     assert kills(run(scenario(images, *events))) == expected

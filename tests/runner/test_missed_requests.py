@@ -54,6 +54,7 @@ def judge(monkeypatch, expectation, port=OPEN, missed=(4, 6), events=""):
         ("failed_requests: 0, during: 6s..9s", OPEN, "pass"),
     ],
 )
+@pytest.mark.slow
 def test_a_verdict_holds_whatever_became_of_the_missed_requests(monkeypatch, limit, port, verdict):
     (result,) = judge(monkeypatch, f"{{availability: {{flow: f, {limit}}}}}", port).expectations
     assert result.verdict == verdict, result.message

@@ -63,6 +63,7 @@ def test_a_failure_in_a_part_of_the_window_is_a_failure_and_partial():
         (None, ("pass", None)),
     ],
 )
+@pytest.mark.slow
 def test_nothing_passes_on_a_part_of_its_window(window, until, expected):
     found = expecting([one.replace("WINDOW", window) for one in IN_WINDOWS], until)
     assert [(one["verdict"], one.get("partial")) for one in found] == [expected] * len(IN_WINDOWS)

@@ -33,6 +33,7 @@ until: 11s
         ("api", "m1", "pass", "down for 0.0 s"),
     ],
 )
+@pytest.mark.slow
 def test_a_service_is_available_only_if_it_and_its_callees_can_be_reached(
     service, cut_off, verdict, message
 ):

@@ -48,6 +48,7 @@ def steps(done, step: str) -> dict[str, int]:
         ("managers: 1, workers: 1", ON_W1),
     ],
 )
+@pytest.mark.slow
 def test_every_node_is_rebooted_empty_and_alone(cluster, service):
     done = simswarm.run(text(cluster, service, more='images: {"web:1": {stop: 8s}}'))
     assert (done.verdict, done.result["warnings"]) == ("pass", [])

@@ -185,6 +185,7 @@ def test_a_socket_proxy_must_run_on_a_manager(role: str, failures: str) -> None:
         (flags(f"{SWARM}.endpoint=tcp://m1:2375"), {}, "none", ""),
     ],
 )
+@pytest.mark.slow
 def test_traefik_needs_a_socket_or_an_endpoint(
     proxy: dict[str, Any],
     applications: dict[str, Any],
@@ -279,6 +280,7 @@ def test_check_warns_about_a_misspelled_endpoint(
         ("always", on("worker"), "none"),
     ],
 )
+@pytest.mark.slow
 def test_resolve_overrides_what_is_inferred(
     resolve: object, proxy: dict[str, Any], failures: str
 ) -> None:

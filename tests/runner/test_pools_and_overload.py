@@ -87,6 +87,7 @@ def test_a_pool_replaces_a_connection_that_the_server_has_closed(event, sigterm,
 
 
 @pytest.mark.parametrize(("retries", "failed"), [(0, 1), (1, 0)])
+@pytest.mark.slow
 def test_a_power_loss_leaves_a_dead_connection_in_the_pool(retries, failed):
     done = interrupt({"crash": "w2", "for": "20s"}, pool=POOL | {"retries": retries})
     assert flow_of(done)["failed"] == failed
@@ -132,6 +133,7 @@ def test_an_overloaded_task_is_stopped_and_the_cause_is_named():
         {"capacity": 100, "takes": "5s"},
     ],
 )
+@pytest.mark.slow
 def test_a_task_stays_healthy_unless_enough_checks_time_out(change):
     assert count_unhealthy(play(overload(**change))) == 0
 

@@ -195,6 +195,7 @@ def test_a_swarm_without_services_has_not_converged():
         ),
     ],
 )
+@pytest.mark.slow
 def test_an_expectation_on_an_event_without_targets_is_undecided(event, reason):
     found = verdicts(
         WEB

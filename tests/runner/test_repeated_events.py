@@ -45,6 +45,7 @@ def test_a_second_crash_that_ends_the_quorum_fails_and_is_named():
 
 
 @pytest.mark.parametrize("within", [", within: 35s", ""])
+@pytest.mark.slow
 def test_the_measured_value_is_the_worst_of_separate_events(within):
     crash = "crash: leader, for: 25s"
     separate = run(
@@ -94,6 +95,7 @@ def test_each_occurrence_has_its_own_window(window, times_outside, times_inside)
         "{always: services.web.healthy == 1, during: tick..tick + 3s}",
     ],
 )
+@pytest.mark.slow
 def test_only_the_last_occurrence_fails(expectation):
     assert judge(WEB, TICK, expectation, "40s").message.endswith("3 of 3 occurrences passed")
     result = judge(WEB, f"{TICK}, {{at: 29s, crash: workers}}", expectation, "40s")

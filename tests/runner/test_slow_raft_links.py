@@ -37,6 +37,7 @@ def timeouts(done, *, snapshot: bool) -> int:
     ("engine", "bandwidth", "arrives"),
     [("20.10", "150kbit", False), ("28", "150kbit", False), ("20.10", "1500kbit", True)],
 )
+@pytest.mark.slow
 def test_a_snapshot_of_one_piece_must_arrive_within_two_seconds(engine, bandwidth, arrives):
     done = promotion(engine, bandwidth)
     assert done.verdict == ("pass" if arrives else "fail")

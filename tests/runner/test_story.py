@@ -439,6 +439,7 @@ def step_downs(events: str) -> list[str]:
         ("{at: 5s, demote: m1}", r"m1 steps down: it transfers leadership to m[23]"),
     ],
 )
+@pytest.mark.slow
 def test_a_leader_that_steps_down_is_given_its_reason(events, expected):
     assert re.fullmatch(expected, step_downs(events)[0])
 

@@ -177,6 +177,7 @@ def test_a_topology_survives_the_lock_file():
     assert load_scenario(format_locked_scenario(loaded)) == loaded
 
 
+@pytest.mark.slow
 def test_a_file_and_its_bundle_are_plotted_alike(tmp_path):
     file = tmp_path / "racks.yaml"
     file.write_text(scenario(CHAIN))

@@ -42,6 +42,7 @@ def failures(run: Run, start: float) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("via", ["ingress", "vip", "dnsrr"])
+@pytest.mark.slow
 def test_requests_reach_a_running_service(via):
     done = run(f"traffic: [{{to: web, rate: 20/s, via: {via}}}]\nuntil: 20s\n")
     (flow,) = done.result["traffic"]
@@ -255,6 +256,7 @@ def test_latencies_are_sorted_once(monkeypatch):
 @pytest.mark.parametrize(
     "fault", ["latency: 600ms", "hold: true", "mtu: 1499b", "bandwidth: 8kbit"]
 )
+@pytest.mark.slow
 def test_requests_time_out_on_a_link_that_is_not_cut(fault):
     link = f"events: [{{at: 8s, link: {{{fault}, only: overlay}}, for: 2s}}]\n"
     done = run("traffic: [{to: web, rate: 20/s, timeout: 1s, balancer: dns}]\n" + link)
@@ -318,6 +320,7 @@ def test_a_rebooted_node_fetches_its_tables_at_once():
 
 
 @pytest.mark.parametrize(("missing", "errors"), [(1, set()), (4, {"no route to host"})])
+@pytest.mark.slow
 def test_a_request_waits_a_moment_for_a_missing_peer_entry(missing, errors):
     runner = ScenarioRunner(load_scenario(SCENARIO + "traffic: [{to: web, rate: 9/s, entry: w1}]"))
     runner.form()
@@ -375,6 +378,7 @@ def test_a_persistent_connection_breaks_with_its_entry_node():
     ]
 
 
+@pytest.mark.slow
 def test_the_digest_includes_gossip_and_successful_requests():
     flow = "traffic: [{to: web, rate: 10/s}]\nuntil: 10s\n"
     late = "events: [{at: 8s, link: {latency: %s, only: %s}}]\n"
@@ -398,6 +402,7 @@ def test_a_fork_has_the_same_gossip_and_requests_until_it_begins():
     assert play(load_locked(fork.lock())).digest == fork.digest != plain.digest
 
 
+@pytest.mark.slow
 def test_a_successful_request_is_explained_by_replaying_the_run(tmp_path, capsys):
     bundle = tmp_path / "run.swrun"
     run("traffic: [{to: web, from: w1, via: vip, rate: 10/s}]\nuntil: 10s\n").save(bundle)

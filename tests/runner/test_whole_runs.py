@@ -68,6 +68,7 @@ def test_the_same_seed_gives_the_same_run_and_another_seed_another():
     assert lines[0] == lines[1]
 
 
+@pytest.mark.slow
 def test_the_trace_level_changes_neither_digest():
     normal = simswarm.run("worker-crash")
     full = simswarm.run("worker-crash", set={"x-trace": "full"})
@@ -101,6 +102,7 @@ def test_a_fork_without_an_event_is_the_same_run(at):
     assert simswarm.run(same).digest == simswarm.run(scenario).digest
 
 
+@pytest.mark.slow
 def test_a_fork_is_the_same_run_up_to_its_event():
     scenario = load_scenario(SHIPPED["leader-crash"])
     run = simswarm.run(scenario)
@@ -147,6 +149,7 @@ def test_without_an_end_a_run_lasts_until_it_has_converged():
     assert run.verdict == "pass"
 
 
+@pytest.mark.slow
 def test_a_run_that_never_converges_ends_a_minute_after_the_last_event():
     missing = {"images": {"nginx": {"pull": "missing"}}}
     run = simswarm.run(small("events: [{at: 10s, note: hello}]", **missing))
@@ -276,6 +279,7 @@ def test_a_command_at_a_worker_or_a_dead_node_gets_dockers_response():
     assert errors["dead"].startswith("Cannot connect to the Docker daemon at m2")
 
 
+@pytest.mark.slow
 def test_random_targets_are_drawn_from_the_seed_recorded_and_locked():
     line = "events: [{id: hit, at: 5s, crash: 'random(2, workers)', for: 10s}]"
     scenario = small(line, **{"cluster.workers": 6})
@@ -324,6 +328,7 @@ def test_restarting_a_running_node_does_nothing_and_is_reported():
         ("'nginx:2': {pull: 1s}", "'ngnix:2': {start: fail}", "ngnix:2"),
     ],
 )
+@pytest.mark.slow
 def test_an_image_that_no_service_runs_gets_a_note(images, changes, unused):
     update = "{at: 2s, docker: 'service update --image nginx:2 web'}"
     events = f"events: [{{at: 1s, image: {{{changes}}}}}, {update}]"
@@ -362,6 +367,7 @@ def test_a_deployed_stack_with_a_name_is_prefixed():
     assert list(run.result["services"]) == ["shop_a", "web"]
 
 
+@pytest.mark.slow
 def test_the_result_has_every_field_of_its_contract():
     result = simswarm.run("leader-crash").result
     assert set(result) >= RESULT

@@ -22,6 +22,7 @@ def refused(read, value) -> PydanticCustomError:
 
 
 @given(st.one_of(SPANS.map(Fixed), st.tuples(SPANS, SPANS).map(lambda two: Uniform(*sorted(two)))))
+@pytest.mark.slow
 def test_a_distribution_reads_back(value):
     assert durations.parse_distribution(durations.serialize_distribution(value)) == value
 
@@ -133,6 +134,7 @@ TARGETS = st.one_of(ONE, st.builds(targets.Random, st.integers(1, 99), ONE))
 
 
 @given(TARGETS)
+@pytest.mark.slow
 def test_a_target_reads_back(value):
     assert targets.parse_target(targets.serialize_target(value)) == value
 

@@ -88,6 +88,7 @@ def test_any_text_loads_or_is_refused(text):
 
 
 @given(st.binary(max_size=200))
+@pytest.mark.slow
 def test_any_bytes_load_or_are_refused(tmp_path_factory, content):
     path = tmp_path_factory.mktemp("bytes") / "file.yaml"
     path.write_bytes(content)

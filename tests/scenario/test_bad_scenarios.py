@@ -55,6 +55,7 @@ def test_every_problem_is_found_at_its_location_with_its_hint(path):
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.slow
 def test_a_file_with_an_error_does_not_load_and_one_with_warnings_does(path):
     wanted = expected(path, "expect")
     if any(code.startswith("E") for code, _, _ in wanted):
@@ -97,6 +98,7 @@ def test_every_code_is_explained():
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.slow
 def test_reports_are_readable(path):
     for problem in check(path):
         text = problem.text()

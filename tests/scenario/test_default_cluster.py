@@ -75,6 +75,7 @@ GROWING = [
 
 
 @pytest.mark.parametrize(("services", "expected"), GROWING)
+@pytest.mark.slow
 def test_the_cluster_grows_to_fit_the_stack(services, expected):
     text = scenario_text(*services)
     assert capacity(load_scenario(text)) == expected
@@ -153,6 +154,7 @@ def test_replays_and_forks_keep_the_cluster_and_can_name_its_nodes():
         (service(replicas=12, reserves={"memory": "2g"}), {"cluster.workers": 0}, (3, 0, 4, 8)),
     ],
 )
+@pytest.mark.slow
 def test_settings_and_grids_replace_only_what_they_name(content, settings, expected):
     text = scenario_text(content)
     direct = load_scenario(text, settings)

@@ -188,6 +188,7 @@ def test_a_stack_file_alone_gets_the_paths_that_look_like_secrets(tmp_path):
         (X, ""),
     ],
 )
+@pytest.mark.slow
 def test_a_secret_that_is_only_handed_on_is_hidden_whatever_its_shape(value, service, rest):
     found = load_scenario(scenario_with("API_KEY", value, service, rest))
     assert value not in format_locked_scenario(found) + repr(found.services)

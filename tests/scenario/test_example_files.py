@@ -28,6 +28,7 @@ ALL = [*FILES, EVERYTHING]
 
 
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
+@pytest.mark.slow
 def test_an_example_loads_and_checks_without_an_error(path):
     assert load_scenario(path).name == path.stem
     assert [problem for problem in check(path) if problem.is_error] == []

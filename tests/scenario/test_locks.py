@@ -31,6 +31,7 @@ def test_a_shipped_scenario_survives_its_lock(name):
     assert load_scenario(format_locked_scenario(scenario)) == scenario
 
 
+@pytest.mark.slow
 def test_drawn_scenarios_survive_their_locks():
     hunted = build_target()
     drawn = [hunted.scenario(seed) for seed in range(1, 7)]

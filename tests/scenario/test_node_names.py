@@ -42,6 +42,7 @@ ACTIONS = (
         "expect: [never: nodes.NODE.up]",
     ],
 )
+@pytest.mark.slow
 def test_a_misspelt_node_is_an_error_with_its_location_and_a_hint(part):
     load_scenario(HEAD + part.replace("NODE", "m2"))
     with pytest.raises(ScenarioErrors) as raised:

@@ -149,6 +149,7 @@ def test_python_warns_when_a_bundle_or_page_is_made(scenario):
     ("line", "options"), [("env_file: ../prod.env\n", []), ("", ["--env-file", "../prod.env"])]
 )
 @pytest.mark.parametrize("is_forked", [False, True])
+@pytest.mark.slow
 def test_only_variables_that_are_used_get_into_a_bundle(scenario, line, options, is_forked):
     event = "docker: service create --name a --env PASSED a:1"
     events = "" if is_forked else f"events: [{{at: 1s, {event}}}]\n"

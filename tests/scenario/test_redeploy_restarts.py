@@ -42,6 +42,7 @@ networks: {proxy: {external: true}}
         ("web:1", "web:2", 1),
     ],
 )
+@pytest.mark.slow
 def test_a_deploy_restarts_the_tasks_that_docker_replaces(
     tmp_path: Path, before: str, after: str, count: int
 ) -> None:

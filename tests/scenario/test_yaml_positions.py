@@ -96,6 +96,7 @@ def test_lines_are_counted_alike_whatever_ends_them(tmp_path):
     assert (raised.value.problems[0].line, raised.value.problems[0].column) == (2, 7)
 
 
+@pytest.mark.slow
 def test_aliases_cannot_fill_the_memory():
     levels = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     levels += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 9)]
@@ -111,6 +112,7 @@ def test_aliases_of_a_long_text_cannot_fill_the_memory():
 
 
 @pytest.mark.parametrize("first", ["{a: 1, b: 2}", "{}"])
+@pytest.mark.slow
 def test_merged_keys_cannot_fill_the_memory(first):
     levels = [f"a0: &a0 {first}"]
     levels += [f"a{n}: &a{n} {{<<: [{', '.join([f'*a{n - 1}'] * 20)}]}}" for n in range(1, 9)]

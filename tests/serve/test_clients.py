@@ -83,6 +83,7 @@ def test_a_resolved_image_runs_on_every_platform(docker_swarm, client):
     assert server.get("/version")["Arch"] == "arm64"
 
 
+@pytest.mark.slow
 def test_run_needs_an_attachable_network(server, sh, client):
     sh("docker network create -d overlay shut; docker network create -d overlay --attachable open")
     done = server.shell(

@@ -193,6 +193,7 @@ def test_a_container_that_cannot_attach_to_its_network_ends_with_128(server):
     assert server.post("/containers/outsider/wait")["StatusCode"] == 128
 
 
+@pytest.mark.slow
 def test_a_local_network_reports_its_events(server):
     server.post("/networks/create", {"Name": "brief"})
     run(server, "guest", "app", NetworkMode="brief")

@@ -156,6 +156,7 @@ def test_injected_events_with_every_trigger_fire_and_replay(tmp_path):
 
 
 @pytest.mark.parametrize("is_in_file", [True, False])
+@pytest.mark.slow
 def test_a_crash_at_the_instant_of_a_step_is_ordered_as_in_the_replay(is_in_file):
     with closing(Session(load_scenario("simswarm: 1\nseed: 1\n"), MAX)) as probe:
         probe.runner.advance(10 * SECOND)

@@ -254,6 +254,7 @@ def test_a_pause_needs_a_task_that_has_ended(monkeypatch):
         f"{JOB} flaky",
     ],
 )
+@pytest.mark.slow
 def test_operations_that_may_not_end_soon_are_not_awaited(command):
     done = run(docker(command), deploy="replicas: 2")
     assert (violations(done), done.result["outcome"]["quirks"]) == ({}, [])
@@ -304,6 +305,7 @@ def test_operations_that_may_not_end_soon_are_not_awaited(command):
         ),
     ],
 )
+@pytest.mark.slow
 def test_a_quirk_of_docker_is_named(quirk, settings, events):
     done = run(*events, **settings)
     assert violations(done) == {}

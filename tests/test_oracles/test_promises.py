@@ -210,6 +210,7 @@ def violations(run: Run, check: str) -> str:
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in BUGS]
 )
+@pytest.mark.slow
 def test_a_planted_bug_is_reported_by_its_check(name, monkeypatch):
     bug = BUGS[name]
     right = correct(bug.scenario)

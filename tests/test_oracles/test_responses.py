@@ -123,6 +123,7 @@ BUGS = {
 
 
 @pytest.mark.parametrize("message", BUGS)
+@pytest.mark.slow
 def test_a_planted_bug_is_found(monkeypatch, message):
     monkeypatch.setattr(*BUGS[message])
     [objection] = [check.violations[0] for check in run_checks(monkeypatch) if check.violations]

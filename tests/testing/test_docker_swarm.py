@@ -147,6 +147,7 @@ def test_a_stack_that_the_swarm_refuses_is_a_problem(tmp_path):
         ("events: [{every: 1s, remove: web}]", "'docker service rm web' failed"),
     ],
 )
+@pytest.mark.slow
 def test_the_scenario_must_pass(part, problem, tmp_path):
     file = tmp_path / "s.yaml"
     file.write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 1}}\n{part}\n")

@@ -22,6 +22,7 @@ pytest_plugins = ["pytester"]
     ],
 )
 @pytest.mark.parametrize("may_fail", [False, True])
+@pytest.mark.slow
 def test_an_action_without_effect_is_reported_unless_it_may_fail(action, reason, may_fail):
     swarm = Cluster(1, 1)
     swarm.crash("w1")

@@ -100,6 +100,7 @@ def test_every_example_has_clients_and_one_of_the_sizes(example):
     assert example.finding.plan.clients > 0
 
 
+@pytest.mark.slow
 def test_the_text_of_an_example_reproduces_its_run_with_any_seed():
     example = find(raft_runs(), lambda _: True, settings=FIRST)
     assert simulate(example).digest == simswarm.run(example.text).digest

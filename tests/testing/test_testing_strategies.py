@@ -166,6 +166,7 @@ def test_services_are_not_changed_if_a_node_is_lost_permanently():
         assert drop_updates_if_disk_is_lost([update, lost]) == [lost]
 
 
+@pytest.mark.slow
 def test_a_stack_that_fits_no_node_fails():
     deploy = {"placement": {"constraints": ["node.labels.ssd==yes"]}}
     strategy = scenarios(stack={"services": {"db": {"image": "db:1", "deploy": deploy}}})
@@ -212,6 +213,7 @@ def test_faults_alone_hit_only_the_given_nodes(events):
 
 
 @given(faults(["m1", "w1"], [faults.crash, faults.pause], max_events=3))
+@pytest.mark.slow
 def test_faults_alone_are_lists_of_events(events):
     assert len(events) <= 3
     assert all({"at", "for"} <= event.keys() for event in events)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import re
 
+import pytest
+
 from simswarm.cli.app import COMMANDS, run
 from tools.command_reference import PAGE, format_page
 
@@ -15,6 +17,7 @@ def test_the_command_reference_is_up_to_date():
     assert PAGE.read_text() == format_page(), "run python -m tools.command_reference"
 
 
+@pytest.mark.slow
 def test_every_command_and_subcommand_is_quoted_as_it_prints_its_help(capsys, monkeypatch):
     monkeypatch.setattr("shutil.get_terminal_size", lambda *_: os.terminal_size((80, 24)))
     sections = dict(SECTION.findall(format_page()))

@@ -32,6 +32,7 @@ def test_a_case_differs_from_its_recording_only_for_known_reasons(name):
         ("download-loss-5", {"loss": 1}, "duration"),
     ],
 )
+@pytest.mark.slow
 def test_a_simulation_of_something_else_is_noticed(name, change, fact):
     other = simulate(replace(CASES[name], **change), seed=1)
     rows = compare(CASES[name], load(name).runs, [other])

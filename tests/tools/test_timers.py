@@ -13,6 +13,7 @@ def test_timer_follows_its_rule(number: int) -> None:
     assert compare_with_rule(run_chunk(number, range(1, 13)), TIMERS[number])["follows"]
 
 
+@pytest.mark.slow
 def test_timer_that_follows_another_rule_is_caught() -> None:
     values = run_chunk(0, range(1, 13))
     assert not compare_with_rule(values, replace(TIMERS[0], rule=unknown_down))["follows"]

@@ -38,6 +38,7 @@ def sweep_row(text, measure, **settings):
 
 
 @pytest.mark.parametrize("fault", [{"crash": "w1"}, {"partition": "leader", "for": "4s"}])
+@pytest.mark.slow
 def test_an_election_that_may_never_be_needed_has_no_lower_bound(fault):
     events = [{"id": "fault", "at": "1s", **fault}]
     short = sweep_row(ELECTION, "leader_elected", events=events)

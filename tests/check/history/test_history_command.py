@@ -52,6 +52,7 @@ def test_the_examples_have_every_verdict():
         ("bad-lines", 2, ""),
     ],
 )
+@pytest.mark.slow
 def test_the_command_ends_with_the_code_of_its_verdict(name, code, first):
     arguments = [f"{FOLDER}/{name}.ndjson", *ARGUMENTS.get(name, [])]
     done = subprocess.run(

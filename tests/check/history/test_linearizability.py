@@ -365,6 +365,7 @@ def test_a_step_limit_never_reverses_a_verdict(history, steps):
 
 
 @given(random_histories(size=8))
+@pytest.mark.slow
 def test_the_same_history_takes_the_same_steps(history):
     assert check(history) == check(list(history))
 

@@ -297,5 +297,6 @@ def said(line: str) -> str:
 
 
 @given(st.one_of(st.text(max_size=60), st.lists(WORDS, max_size=9).map(" ".join)))
+@pytest.mark.slow
 def test_any_line_is_read_or_refused(line):
     assert said(line)

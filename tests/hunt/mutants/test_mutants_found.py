@@ -27,6 +27,7 @@ SEEDS = {
 
 
 @pytest.mark.parametrize(("id", "seed"), SEEDS.items())
+@pytest.mark.slow
 def test_a_hunt_finds_the_bug_and_nothing_else(id, seed):
     plan = generate_plan(seed, "swarm")
     with planted(id):

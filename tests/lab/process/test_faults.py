@@ -60,6 +60,7 @@ def test_a_power_loss_may_drop_data_that_was_not_synced(faults):
     assert contents(write_once, *faults) == {"synced\n", "synced\nwritten\n"}
 
 
+@pytest.mark.slow
 def test_lost_data_does_not_return_at_a_later_boot():
     for seed in range(6):
         first, *later = results_of(write_once, power_loss(), kill(300), power_loss(500), seed=seed)
@@ -109,6 +110,7 @@ BAD_NETWORK = (
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.slow
 def test_tcp_delivers_every_byte_once_and_in_order(seed):
     def main(adapter):
         if adapter.name == "m1":
@@ -149,6 +151,7 @@ def test_udp_is_repeated_and_reordered_unless_tcp_is_assumed(transport, is_order
         (Reset(100, "m1"), 0, [ConnectionResetError]),
     ],
 )
+@pytest.mark.slow
 def test_a_peer_notices_a_kill_at_once_and_a_power_loss_only_by_sending(fault, keepalive, seen):
     noticed = []
 
@@ -174,6 +177,7 @@ def test_a_peer_notices_a_kill_at_once_and_a_power_loss_only_by_sending(fault, k
     assert noticed == seen
 
 
+@pytest.mark.slow
 def test_the_seed_decides_a_race_between_two_locked_blocks():
     def main(adapter):
         lock, counter = threading.Lock(), [0]
@@ -196,6 +200,7 @@ def test_the_seed_decides_a_race_between_two_locked_blocks():
     ("reads", "faults", "max_sends"),
     [(True, (), 5), (False, (), 250), (False, (Isolate(100, 2000, "m1"),), 3000)],
 )
+@pytest.mark.slow
 def test_a_loop_that_never_waits_learns_that_its_peer_has_closed(reads, faults, max_sends):
     def main(adapter):
         if adapter.name == "m1":

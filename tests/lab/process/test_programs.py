@@ -87,6 +87,7 @@ def test_exceptions_of_threads_tasks_and_callbacks_are_counted():
         assert f"1 × {name}" in str(report)
 
 
+@pytest.mark.slow
 def test_the_page_shows_the_log_up_to_an_exception_in_main():
     class Talks(Alone):
         def main(self):
@@ -205,6 +206,7 @@ if __name__ == "__main__":
         ),
     ],
 )
+@pytest.mark.slow
 def test_any_node_of_maelstrom_may_answer_and_responses_are_checked(
     tmp_path, start, ops, invariant
 ):
@@ -259,6 +261,7 @@ def test_the_how_to_finds_a_lost_write_in_pysyncobj(tmp_path):
 
 
 @pytest.mark.parametrize("forks_at", [2, 4], ids=["searching", "shrinking"])
+@pytest.mark.slow
 def test_findings_are_kept_if_a_later_run_uses_what_is_not_simulated(forks_at):
     class Forks(Alone):
         runs = 0
@@ -298,6 +301,7 @@ def test_a_replaced_class_does_not_break_checks_of_its_abstract_base():
         ({"in_reply_to": -1}, "in_reply_to matches no request"),
     ],
 )
+@pytest.mark.slow
 def test_a_lack_of_progress_quotes_the_last_error_response(tmp_path, fields, expected):
     (tmp_path / "errors.py").write_text(f"""
 import json, sys
@@ -316,6 +320,7 @@ for request in map(json.loads, sys.stdin):
     ("error", "expected"),
     [(KeyError, "m1 raised KeyError (test_programs.py"), (lab.Refused, "m1 refused and named no")],
 )
+@pytest.mark.slow
 def test_a_lack_of_progress_quotes_the_last_exception_or_refusal(is_async, error, expected):
     class Fails(lab.Process):
         def serve(self, command):

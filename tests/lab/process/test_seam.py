@@ -100,6 +100,7 @@ def test_the_standard_library_is_as_it_was(end, error):
         (lambda: importlib.import_module("kiwisolver"), "add 'kiwisolver' to `extensions`"),
     ],
 )
+@pytest.mark.slow
 def test_a_program_cannot_catch_the_refusal_of_what_is_not_simulated(call, named):
     def main(adapter):
         with contextlib.suppress(BaseException):
@@ -194,6 +195,7 @@ def test_a_long_hunt_frees_its_earlier_runs():
     assert worlds[0]() is None
 
 
+@pytest.mark.slow
 def test_time_and_randomness_follow_the_seed():
     def main(adapter):
         chance = random.random(), random.Random().random(), random.SystemRandom().random()
@@ -207,6 +209,7 @@ def test_time_and_randomness_follow_the_seed():
 @pytest.mark.parametrize(
     "poll", [bool, lambda: select.select([sys.stdin], [], [], 0), lambda: sleep(0)]
 )
+@pytest.mark.slow
 def test_time_passes_in_a_busy_loop(poll):
     def main(adapter):
         began = monotonic()
@@ -241,6 +244,7 @@ def test_waiting_for_a_real_lock_is_a_violation_with_its_line(monkeypatch):
     assert "slept for over 1 s (test_seam.py, line" in lab.run_plan(Waits, ONE).message
 
 
+@pytest.mark.slow
 def test_a_flood_of_messages_is_a_violation():
     class Floods(Quiet):
         def main(self):

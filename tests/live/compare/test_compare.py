@@ -176,6 +176,7 @@ def test_other_settings_of_the_swarm_are_caught() -> None:
     assert "swarm: down after 'crash'" in wrong(found)
 
 
+@pytest.mark.slow
 def test_a_service_that_was_not_recorded_is_a_difference(tmp_path: Path) -> None:
     simulated = played(range(1, 3))
     report = compare(read_recording(RECORDING), simulated).to_json()

@@ -54,34 +54,40 @@ def limits(value: Any) -> tuple[int, int]:
             return low, high
 
 
+@pytest.mark.slow
 def test_the_times_of_a_run_are_found_without_the_waits_of_swarm(tmp_path):
     found = measured(tmp_path, SLOW)
     for path, value in SLOW.items():
         assert limits(found[path]) == pytest.approx(limits(value), abs=0.15e9), path
 
 
+@pytest.mark.slow
 def test_healthy_is_left_to_follow_listen_where_that_explains_it(tmp_path):
     found = measured(tmp_path, {f"{OF_IMAGE}.listen": "5s"})
     assert found[f"{OF_IMAGE}.listen"] == "5s"
     assert f"{OF_IMAGE}.healthy" not in found
 
 
+@pytest.mark.slow
 def test_measured_times_are_written_as_decimals(tmp_path):
     found = measured(tmp_path, {f"{OF_IMAGE}.listen": "4s553ms"})
     assert found[f"{OF_IMAGE}.listen"] == "4.553s"
 
 
+@pytest.mark.slow
 def test_stops_that_need_sigkill_are_no_stop_time(tmp_path):
     found = measured(tmp_path, {f"{OF_IMAGE}.sigterm": "ignore"})
     assert found[f"{OF_IMAGE}.sigterm"] == "ignore"
     assert f"{OF_IMAGE}.stop" not in found
 
 
+@pytest.mark.slow
 def test_times_that_a_stub_image_emulated_are_not_measured(tmp_path):
     keys = {path.rpartition(".")[2] for path in measured(tmp_path, SLOW, stub_images=[IMAGE])}
     assert keys == {"pull", "create", "start", "boot"}
 
 
+@pytest.mark.slow
 def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
     text = UPDATE.replace("workers: 1", "workers: 1, node: {boot: 8s}")
     changes = calibrate(
@@ -118,6 +124,7 @@ def test_a_wait_behind_a_fault_is_no_time_of_a_container():
     assert [(span.quantity, span.seconds) for span in measure_spans(records)] == [("start", 0.5)]
 
 
+@pytest.mark.slow
 def test_round_trips_become_the_latency_and_loss_of_one_way(tmp_path):
     real = saved(posing(text=UPDATE), tmp_path / "a.swrun")
     real = replace(real, round_trips=(0.002,) * 80 + (0.01,), lost_trips=19)
@@ -149,6 +156,7 @@ def test_calibration_improves_the_score_of_a_run_that_it_has_not_seen(tmp_path):
     assert after["score"]["all"]["mean_error"] < before["score"]["all"]["mean_error"] / 10
 
 
+@pytest.mark.slow
 def test_the_copy_runs_elsewhere_and_holds_no_secret(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("key").write_text("hunter2-key")

@@ -243,6 +243,7 @@ def test_a_scenario_without_expectations_is_undecided(here, capsys):
     ("old", "new"),
     [("crash: w2", "crash: w1"), ("running == 2,", "running == 1,"), ("w2}", "w2, for: 50s}")],
 )
+@pytest.mark.slow
 def test_a_bundle_with_other_targets_or_times_is_refused(here, capsys, old, new):
     posing(text=SCENARIO.replace(old, new)).save("a.swrun")
     assert run(["validate", "crash.yaml", "--bundle", "a.swrun"]) == 2
@@ -278,6 +279,7 @@ def real_bundle(tmp_path_factory) -> Bundle:
         ("seed", 7, False),
     ],
 )
+@pytest.mark.slow
 def test_only_names_and_estimates_may_differ_from_a_run(real_bundle, path, value, is_other_run):
     changes = compare_scenarios(real_bundle, load_scenario(SCENARIO, {path: value}))
     assert bool(changes.settings) == is_other_run

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 import simswarm
 from simswarm.report.story import Story
 from simswarm.report.viewer import RunDataBuilder, build_host_page
@@ -16,6 +18,7 @@ def advance(builder, run, seconds):
     return json.loads(json.dumps(builder.build(seconds * SECOND)))
 
 
+@pytest.mark.slow
 def test_data_built_step_by_step_equals_data_built_at_once(outage):
     builder = RunDataBuilder(outage.scenario)
     for seconds in range(85):

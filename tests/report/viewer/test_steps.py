@@ -73,6 +73,7 @@ def test_equal_datagrams_keep_their_ids_when_reordered_and_duplicated():
 
 
 @pytest.mark.parametrize(("interval", "change"), [(10_000, "deletes entr"), (5, "has a snapshot")])
+@pytest.mark.slow
 def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, change):
     runner = formed(**{"cluster.raft.snapshot_interval": interval})
     for second in (10, 49, 69, 150):

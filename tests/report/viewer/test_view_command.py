@@ -89,6 +89,7 @@ def test_a_bundle_without_messages_is_run_again_if_that_gives_the_same_run(capsy
     assert "runs differently in this version" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
     assert run(["hunt", "--mutant", "e05", "-j", "1", "--out", ".", "--format", "json"]) == 1
     found = json.loads(capsys.readouterr().out)
@@ -114,6 +115,7 @@ def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
         ("none.swrun --seed 2", "not to a saved bundle"),
     ],
 )
+@pytest.mark.slow
 def test_bad_usage_is_explained(line, error, capsys):
     assert run(["view", *line.split()]) == 2
     assert error in " ".join(capsys.readouterr().err.split())

@@ -169,6 +169,7 @@ def test_faults_of_every_kind_can_be_run(kind):
 
 @settings(max_examples=40)
 @given(scenarios, st.integers(0, 2**32))
+@pytest.mark.slow
 def test_faults_end_within_the_window(scenario, seed):
     drawn = expand(scenario, seed)
     assert drawn.events[: len(scenario.events)] == scenario.events
@@ -180,6 +181,7 @@ def test_faults_end_within_the_window(scenario, seed):
 
 @settings(max_examples=25)
 @given(scenarios, st.integers(0, 2**32))
+@pytest.mark.slow
 def test_a_drawn_nemesis_is_drawn_once(scenario, seed):
     drawn = expand(scenario, seed)
     assert expand(scenario, seed) == drawn
@@ -197,6 +199,7 @@ def test_another_seed_draws_other_faults_and_in_time_every_form():
     assert min(len({event.verb for event in events}) for events in found) <= 2
 
 
+@pytest.mark.slow
 def test_without_a_quorum_to_keep_more_is_broken():
     scenarios = [scenario_of(managers=3, quorum=False, every="1s"), scenario_of(managers=3)]
     free, kept = (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -64,6 +65,7 @@ def test_forgotten_manager_is_not_remembered_by_a_failure():
     st.lists(st.tuples(st.sampled_from(NAMES), st.integers(-1000, 1000)), max_size=30),
     st.integers(0, 5),
 )
+@pytest.mark.slow
 def test_agt14_weights_stay_within_bounds_and_every_manager_selectable(observations, seed):
     known = remotes(seed=seed)
     for name, weight in observations:

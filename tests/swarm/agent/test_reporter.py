@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -139,6 +140,7 @@ def test_forgotten_task_is_not_reported():
         max_size=40,
     )
 )
+@pytest.mark.slow
 def test_agt04_reported_states_never_fall_and_the_last_arrives(events):
     """The task itself never goes back; whatever the session does, neither do its reports."""
     desk = Counter()

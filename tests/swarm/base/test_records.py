@@ -42,6 +42,7 @@ def test_a_file_cut_anywhere_loses_only_its_tail(records, data):
 
 
 @given(payloads, st.integers(1, 5000))
+@pytest.mark.slow
 def test_space_that_was_never_written_is_a_torn_tail(records, zeros):
     recovered = recover(frame_file(records) + bytes(zeros), "f")
     assert (recovered.records, recovered.torn_bytes) == (records, zeros)

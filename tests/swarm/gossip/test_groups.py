@@ -66,6 +66,7 @@ def test_a_new_entry_spreads_as_fast_as_in_docker():
     assert_alike(last, FIGURES["entry", 10]["all_members_s"])
 
 
+@pytest.mark.slow
 def test_a_lost_host_is_noticed_as_fast_as_in_docker():
     first, last = [], []
     for seed in range(25):

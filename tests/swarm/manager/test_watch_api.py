@@ -234,6 +234,7 @@ def test_mgr09_an_invalid_or_compacted_version_has_no_changes():
 
 
 @pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
 def test_agt12_mgr09_a_resumed_watch_replays_missed_changes_and_continues(seed):
     """Whoever comes late hears the same as who was there, back to where the log begins."""
     trio, chance = Trio(3, raft=SOME), random.Random(seed)

@@ -141,6 +141,7 @@ def test_a_node_that_lost_its_disk_is_a_new_node():
     assert own(world, "w1").node_id not in ("", before)
 
 
+@pytest.mark.slow
 def test_crt17_certificates_are_renewed_between_half_and_four_fifths_of_their_life():
     world = founded(certificate_lifetime=2 * HOUR)
     for number in range(5):
@@ -220,6 +221,7 @@ def test_a_machine_that_waits_to_be_let_in_belongs_to_that_swarm_until_it_leaves
     assert isinstance(ask(join), Info)
 
 
+@pytest.mark.slow
 def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_force_a_new_cluster():
     world = founded(certificate_lifetime=1 * HOUR)
     add(world, "m2", cluster(world).root_ca.manager_token)

@@ -34,6 +34,7 @@ def damaged(draw: st.DrawFn, *good: str) -> str:
 @example(PLAIN)
 @example("SWMTKN-1-" + "z" * 50 + "-" + "0" * 25)
 @example("SWMTKN-1-" + "9" * 100_000 + "-x")
+@pytest.mark.slow
 def test_any_string_is_a_token_or_refused(text):
     try:
         token = parse_token(text)

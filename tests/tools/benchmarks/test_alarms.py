@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from simswarm.hunt.mutants import planted
 from simswarm.runner.executor import Workers
 from tools.benchmarks import alarms
 
 
+@pytest.mark.slow
 def test_alarms_are_reported_once_and_finished_hunts_not_repeated(tmp_path):
     told: list[str] = []
     with ThreadPoolExecutor(1) as pool:

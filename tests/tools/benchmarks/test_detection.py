@@ -50,6 +50,7 @@ def hunted(profile="no-faults", *, first=1, alarms=(), counters=()):
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_bug_is_found_once_and_its_failure_reduced(journal, tmp_path):
     carry_out(journal, searches(journal, options()))
     found = journal.search("main", "R07", 0)
@@ -147,6 +148,7 @@ def test_pages_count_what_was_not_found(journal, tmp_path):
     assert [row["found"] for row in rows if row["id"] in ("E05", "E23")] == ["1", "0"]
 
 
+@pytest.mark.slow
 def test_pages_say_which_searches_were_stopped_early(journal, tmp_path):
     journal.add(search("E05", seed=7, invariant="election safety"))
     journal.add(search("E23", cpu=2.0))

@@ -24,6 +24,7 @@ from tools.papers.__main__ import main
         "refloated --timeouts 150-155 --candidate 23-46 --backoff --trials 5",
     ],
 )
+@pytest.mark.slow
 def test_a_second_call_prints_the_same_without_running_anything(command, tmp_path, capsys):
     arguments = [*command.split(), "--journal", str(tmp_path), "--out", str(tmp_path)]
     assert main(arguments) == 0
@@ -68,6 +69,7 @@ def test_the_shortest_timeouts_elect_as_fast_as_in_the_raft_paper():
     assert fmean(times) == pytest.approx(elections.RAFT.published[12, 24][-1], rel=0.15)
 
 
+@pytest.mark.slow
 def test_elections_with_a_narrow_range_take_as_long_as_in_raft_refloated():
     paper, timeout = elections.REFLOATED, (150, 155)
     times = [elections.downtime(paper.setup, timeout, seed) for seed in range(300)]

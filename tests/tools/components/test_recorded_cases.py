@@ -21,6 +21,7 @@ def run(component: str, text: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, input=text, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 def test_every_case_gets_its_response():
     lines = (VECTORS / "naming.jsonl").read_text()
     done = run("naming", lines)
@@ -30,6 +31,7 @@ def test_every_case_gets_its_response():
     assert answers == expected
 
 
+@pytest.mark.slow
 def test_a_bad_case_does_not_stop_the_others():
     good = '{"case": 2, "input": {"op": "combine_ids", "a": "x", "b": "y"}}'
     done = run("identity", '{"case": 1, "input": {"op": "no such"}}\n' + good + "\n")
@@ -50,6 +52,7 @@ def test_a_malformed_line_is_reported_with_its_number(line):
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.slow
 def test_an_unknown_component_lists_the_known_ones():
     done = run("nonsense", "")
     assert done.returncode == 2

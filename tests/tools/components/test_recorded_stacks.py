@@ -47,6 +47,7 @@ def test_stacks_are_deployed_as_recorded(part):
     assert wrong == {}
 
 
+@pytest.mark.slow
 def test_edge_cases_differ_only_where_it_is_known():
     different = {
         case["case"]

@@ -22,6 +22,7 @@ from tools.fuzz.settings import ENGINES, HEARTBEATS, LONG_TIMERS
 from tools.fuzz.target import HAND_WRITTEN_PERIOD, add_outcome_checks, build_target
 
 
+@pytest.mark.slow
 def test_generated_scenarios_run_and_their_faults_end_before_the_fault_free_period():
     for seed in range(1, 16):
         scenario = load_scenario(format_scenario_data(draw_scenario(seed)), runnable=True)
@@ -29,6 +30,7 @@ def test_generated_scenarios_run_and_their_faults_end_before_the_fault_free_peri
         assert max(ends) == QUIESCENCE_TIME == scenario.event("calm").at
 
 
+@pytest.mark.slow
 def test_a_generated_scenario_loads_like_its_file():
     for seed in range(1, 16):
         data = draw_scenario(seed)

@@ -93,6 +93,7 @@ def shortened(events: Sequence[Event]) -> list[int]:
     return found
 
 
+@pytest.mark.slow
 def test_the_runs_contain_the_intended_events() -> None:
     assert shortened(events_of("a leader that is cut off and written to"))
     actions = [event.action for event in events_of("snapshots")]
@@ -137,6 +138,7 @@ def test_events_outside_the_specification_are_refused() -> None:
         contents.encode_entry(Entry(1, 3, b"y", EntryKind.CONFIG))
 
 
+@pytest.mark.slow
 def test_the_tool_writes_a_run_as_modules(tmp_path: Path) -> None:
     file, folder = tmp_path / "crashes.yaml", tmp_path / "tla"
     file.write_text(HEAD + RUNS["crashes"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -131,6 +132,7 @@ actions = st.lists(
 
 
 @given(actions)
+@pytest.mark.slow
 def test_lazy_timers_fire_exactly_as_eager_ones(script):
     bench = Bench()
     expected, model = [], {}

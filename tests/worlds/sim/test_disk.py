@@ -118,6 +118,7 @@ def states(operations):
 
 
 @given(writes, st.integers(0, 10_000), st.sampled_from(["nothing", "unsynced", "disk"]))
+@pytest.mark.slow
 def test_a_crash_keeps_what_was_durable_and_a_prefix_of_the_rest(script, seed, lose):
     bench = Bench(seed, Uniform(0, 2 * MILLISECOND))
     operations = []

@@ -87,6 +87,7 @@ def test_an_ended_fault_has_no_effect():
 
 
 @pytest.mark.parametrize("share", [20_000, 300_000, 1_000_000])
+@pytest.mark.slow
 def test_the_configured_share_of_fsyncs_fails(share):
     bench = Bench(fault=DiskFault(failing=share))
     errors = [bench.write(b"x", file=f"f{number}") for number in range(8000)]

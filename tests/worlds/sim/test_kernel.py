@@ -97,6 +97,7 @@ class Program:
 
 @settings(max_examples=400, deadline=None)
 @given(st.integers(0, 2**32))
+@pytest.mark.slow
 def test_random_programs_run_as_on_stock_simpy(seed):
     stock, ours = Program(simpy.Environment(), seed), Program(SimEnvironment(), seed)
     stock.env.run()

@@ -118,6 +118,7 @@ def test_a_two_way_fault_affects_both_directions():
 
 
 @pytest.mark.parametrize(("loss", "burst"), [(50_000, 10), (200_000, 25)])
+@pytest.mark.slow
 def test_losses_in_bursts_are_as_many_and_come_in_runs(loss, burst):
     lost, runs = 0, []
     for seed in range(5):

@@ -42,6 +42,7 @@ def test_a_frame_arrives_after_one_latency():
 
 
 @given(st.integers(0, 1000), st.lists(st.integers(0, 20 * MILLISECOND), min_size=1, max_size=30))
+@pytest.mark.slow
 def test_streams_are_fifo_on_any_link(seed, gaps):
     wires = Wires("a", "b", profile=flaky(), seed=seed)
     frames = numbered(len(gaps))

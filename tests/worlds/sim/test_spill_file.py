@@ -43,6 +43,7 @@ def test_without_disk_space_records_stay_in_memory(monkeypatch: pytest.MonkeyPat
     assert list(Records(SpillFile(), records)) == records
 
 
+@pytest.mark.slow
 def test_a_file_in_a_cycle_of_garbage_is_closed_without_a_warning(monkeypatch):
     warned = []
     monkeypatch.setattr(sys, "unraisablehook", warned.append)

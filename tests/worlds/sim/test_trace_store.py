@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import tracemalloc
 
+import pytest
+
 import simswarm
 from simswarm.swarm.base.trace import create_trace_record
 from simswarm.worlds.sim import trace_store
 
 
+@pytest.mark.slow
 def test_a_run_with_a_spilled_trace_has_the_same_records(monkeypatch):
     whole = simswarm.run("leader-crash")
     records = list(whole.records)
@@ -21,6 +24,7 @@ def test_a_run_with_a_spilled_trace_has_the_same_records(monkeypatch):
         assert spilled.records[index] == records[index]
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
     monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 1)
     store, used = trace_store.TraceStore(), []

@@ -52,6 +52,7 @@ def restart(world):
 # ── determinism ─────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_run_and_another_seed_another():
     one, other = eventful(), eventful()
     assert one.steps > 2000
@@ -95,6 +96,7 @@ class Watcher:
         self.seen["crash"] += 1
 
 
+@pytest.mark.slow
 def test_trace_level_and_observers_change_neither_digest():
     plain = eventful()
     full = eventful(level="full")

@@ -103,6 +103,7 @@ def test_the_seed_changes_the_run_and_the_trace_level_does_not():
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.slow
 def test_a_swarm_on_a_bad_network_recovers_from_crashes(seed):
     world, _ = busy(seed=seed, profile=flaky())
     world.run(world.now + 100 * SECOND)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -49,6 +50,7 @@ def test_responses_of_one_call_stay_in_order():
     st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 4)), max_size=30),
     st.permutations([1, 2, 3, 4]),
 )
+@pytest.mark.slow
 def test_streams_stay_in_order_and_nothing_leaves_before_its_write(asked, settling):
     holding = WriteBarrier()
     for token in settling:

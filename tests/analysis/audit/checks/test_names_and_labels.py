@@ -50,6 +50,7 @@ def check_hosts(folder, old, new):
         ("db", {"pg": DB | {"networks": {"default": {"aliases": ["db"]}}}}, (0, 0)),
     ],
 )
+@pytest.mark.slow
 def test_a_host_that_only_the_old_version_resolves_is_reported(
     tmp_path, monkeypatch, password, host, services, expected
 ):

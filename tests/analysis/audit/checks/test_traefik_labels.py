@@ -74,6 +74,7 @@ def test_each_protocol_and_traefik_service_needs_a_port(tmp_path, labels, missin
         (router("rule", "Host(`a`, `b`)"), "||"),
     ],
 )
+@pytest.mark.slow
 def test_a_router_that_traefik_drops_is_not_checked(tmp_path, labels, expected):
     assert expected in describe(tmp_path, labels, proxy=traefik("--entrypoints.web.address=:80"))
 

@@ -95,6 +95,7 @@ def test_a_release_runs_the_rivals_for_a_host_port(tmp_path):
         ("stop-first", "2G", {"web"}),
     ],
 )
+@pytest.mark.slow
 def test_reservations_matter_only_if_an_extra_task_may_not_fit(
     tmp_path, order, others_memory, running
 ):

@@ -331,6 +331,7 @@ def _operate(bench: Bench, operation: Any) -> None:
 
 @settings(max_examples=150)
 @given(OPERATIONS)
+@pytest.mark.slow
 def test_nothing_is_allocated_twice_and_everything_is_released(operations):
     bench = started()
     once = Watch(AddressesAreUnique).invariant

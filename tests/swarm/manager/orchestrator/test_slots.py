@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -57,6 +58,7 @@ def test_recorded_scale_down_from_eight_to_four():
 
 
 @given(some_slots(), st.randoms(use_true_random=False))
+@pytest.mark.slow
 def test_the_order_does_not_depend_on_how_slots_are_listed(slots, random):
     shuffled = list(slots)
     random.shuffle(shuffled)
@@ -64,11 +66,13 @@ def test_the_order_does_not_depend_on_how_slots_are_listed(slots, random):
 
 
 @given(some_slots())
+@pytest.mark.slow
 def test_every_slot_is_ordered_once(slots):
     assert sorted(numbers(sort_slots_by_priority(slots))) == numbers(slots)
 
 
 @given(some_slots(), st.integers(0, 14))
+@pytest.mark.slow
 def test_kept_slots_are_spread_as_evenly_as_possible_over_nodes(slots, keep):
     """No node keeps two more than another that had one more to give."""
     whole = [one for one in slots if len(one) == 1 and one[0].node_id]
@@ -86,6 +90,7 @@ def test_kept_slots_are_spread_as_evenly_as_possible_over_nodes(slots, keep):
 
 
 @given(some_slots())
+@pytest.mark.slow
 def test_unassigned_and_doubled_slots_go_first(slots):
     flags = [len(one) == 1 and one[0].node_id != "" for one in sort_slots_by_priority(slots)]
     assert flags == sorted(flags, reverse=True)

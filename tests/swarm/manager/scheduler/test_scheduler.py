@@ -630,6 +630,7 @@ class Nobody:
     ),
     wanted=st.integers(1, 4),
 )
+@pytest.mark.slow
 def test_the_emptiest_nodes_are_the_best_of_all(nodes, wanted):
     """The scheduler examines only a few nodes, but chooses as if it had compared all of them."""
     web, other = service(), service("other")
@@ -674,6 +675,7 @@ def test_many_equal_nodes_are_chosen_as_if_all_were_ranked(taken):
     nodes=st.integers(1, 9),
     groups=st.lists(st.integers(1, 12), min_size=1, max_size=4),
 )
+@pytest.mark.slow
 def test_a_service_is_spread_evenly_over_equal_nodes(nodes, groups):
     """At any time a service's most and fewest tasks a node differ by one, however they came."""
     web = service()
@@ -711,6 +713,7 @@ def test_branches_of_a_preference_are_even(zones, tasks):
     there=st.lists(st.integers(0, 6), max_size=6),
     tasks=st.integers(1, 15),
 )
+@pytest.mark.slow
 def test_nested_preferences_place_all_that_can_be_placed(levels, there, tasks):
     """Also where Docker 20.10 never comes back: what is left over has really no room."""
     placement = Placement(preferences=("node.labels.az", "node.labels.rack"))
