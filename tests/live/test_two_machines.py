@@ -1,10 +1,12 @@
-"""Hosts on two machines whose clocks are far apart (`two_machines.py`)."""
+"""Hosts on two machines whose clocks are far apart (`two_machines.py`).
+
+All tests share the machines. Those that CI has no time for are marked `soak`.
+"""
 
 from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 import tempfile
 from collections.abc import Iterator
@@ -18,9 +20,15 @@ from simswarm.live.hosts.image import ensure_host_image, find_available_debian_r
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
 from tests.live.supervisors import Supervisor
-from tests.live.two_machines import Engine, two_machines
+from tests.live.two_machines import (
+    Engine,
+    find_missing_requirement,
+    get_environment,
+    run,
+    two_machines,
+)
 
-pytestmark = [pytest.mark.live, pytest.mark.slow, pytest.mark.soak]
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 Machines = tuple[Engine, Engine]
 SCENARIO = """
 simswarm: 1
@@ -50,10 +58,8 @@ ip -brief link | cut -d' ' -f1; ip -brief -4 address
 
 @pytest.fixture(scope="module")
 def machines(machine: MachineRecord) -> Iterator[Machines]:
-    if os.geteuid():
-        pytest.skip("engines in namespaces need root")
-    if shutil.which("nft") is None:
-        pytest.skip("the check for leftover firewall rules needs nft (the package nftables)")
+    if reason := find_missing_requirement():
+        (pytest.fail if os.environ.get("SIMSWARM_REQUIRE_ENGINE") == "1" else pytest.skip)(reason)
     with Machine(machine) as local:
         # A run chooses its Debian release by the base images that a machine has.
         release = find_available_debian_release(local, "forky", print)
@@ -64,7 +70,8 @@ def machines(machine: MachineRecord) -> Iterator[Machines]:
         two_machines(Path(folder), images) as both,
         pytest.MonkeyPatch.context() as patch,
     ):
-        patch.setenv("DOCKER_CONFIG", folder)
+        for name, value in get_environment(Path(folder)).items():
+            patch.setenv(name, value)
         yield both
 
 
@@ -84,10 +91,19 @@ def left_as_found(machines: Machines, tmp_path: Path, monkeypatch: Any) -> Itera
     assert not Path(".simswarm/live").exists()
 
 
-@pytest.mark.parametrize("swarm", ["simswarm", "docker"])
-def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
+def test_the_docker_client_reaches_each_machine_by_ssh(machines: Machines) -> None:
+    for engine in machines:
+        name = run("docker", "--context", engine.name, "info", "--format", "{{.Name}}")
+        assert name == f"{engine.name}\n"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("swarm", "near", "far"), [("simswarm", "near-socket", "far-tls"), ("docker", "near", "far")]
+)
+def test_a_swarm_spans_two_machines(swarm: str, near: str, far: str, capsys: Any) -> None:
     Path("across.yaml").write_text(SCENARIO)
-    words = ["across.yaml", "--on", "near,far", "--swarm", swarm, "--trace", "trace.ndjson"]
+    words = ["across.yaml", "--on", f"{near},{far}", "--swarm", swarm, "--trace", "trace.ndjson"]
     code = simswarm(["live", "run", *words, "--format", "json"])
     printed = capsys.readouterr()
     result = json.loads(printed.out)
@@ -96,7 +112,7 @@ def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
     )
     assert code == 0
     assert "w1 at 198.18.7.2:14802/udp" in printed.err
-    assert result["live"]["machines"] == {"near": ["m1", "w2"], "far": ["w1"]}
+    assert result["live"]["machines"] == {near: ["m1", "w2"], far: ["w1"]}
     assert 0 < result["live"]["clock_precision_seconds"] < 1
     records = [json.loads(line) for line in Path("trace.ndjson").read_text().splitlines()]
     assert {record["node"] for record in records if record["kind"] == "engine.container"} == {
@@ -106,6 +122,7 @@ def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
     }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("rule", "message"),
     [
@@ -116,15 +133,12 @@ def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
 def test_a_firewall_between_machines_is_named(
     machines: Machines, rule: str, message: str, capsys: Any
 ) -> None:
-    rule = f"DOCKER-USER -i eth0 -p udp {rule} -j DROP"
-    machines[1].shell(f"iptables -I {rule}")
-    try:
+    with machines[1].dropping(f"-p udp {rule}"):
         assert simswarm(["live", "run", "quiet.yaml", "--on", "near,far"]) == 6
-    finally:
-        machines[1].shell(f"iptables -D {rule}")
     assert message in " ".join(capsys.readouterr().err.split())
 
 
+@pytest.mark.soak
 def test_a_published_port_is_on_one_address_and_accepts_only_peers(machines: Machines) -> None:
     near, far = machines
     with Supervisor("quiet.yaml", "--on", f"near={near.address},far") as supervisor:
@@ -140,6 +154,7 @@ def test_a_published_port_is_on_one_address_and_accepts_only_peers(machines: Mac
         assert "packets 1 " in far.docker("exec", host, "nft", "list table inet test")
 
 
+@pytest.mark.soak
 def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -> None:
     with Supervisor("quiet.yaml", "--on", "near,far") as supervisor:
         supervisor.wait_until_up()
@@ -153,6 +168,7 @@ def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -
     assert simswarm(["live", "down"]) == 0
 
 
+@pytest.mark.soak
 def test_a_machine_with_a_service_is_refused(machines: Machines, capsys: Any) -> None:
     engine = machines[0]
     before = engine.docker("images", "-q")
