@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import subprocess
 import sys
@@ -84,8 +85,8 @@ def test_the_install_command_fits_the_environment(
     monkeypatch.setattr("simswarm.extras.find_spec", lambda name: object() if has_pip else None)
     words = shlex.split(install_command("serve"))
     assert words[: len(installer)] == installer
-    packages = {word.partition(">=")[0] for word in words[len(installer) :]}
-    assert {"docker[ssh]", "starlette", "uvicorn"} <= packages
+    packages = {re.split(r"\[|>=", word)[0] for word in words[len(installer) :]}
+    assert {"docker", "starlette", "uvicorn"} <= packages
     assert not any(name.startswith(("simswarm", "pytest")) for name in packages)
 
 

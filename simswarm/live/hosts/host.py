@@ -68,7 +68,7 @@ class Host:
         self._writer: asyncio.StreamWriter | None = None
         self._channels = Multiplexer(self._send)
         self._attached = machine.attach(container, _RELAY)
-        # The SDK returns a file for plain sockets, and the connection itself for TLS and ssh.
+        # The SDK returns a file for plain sockets, and the connection itself for TLS.
         self._stream = getattr(self._attached, "_sock", self._attached)
         self.connected: Future[None] = Future()
         """Done when the agent has responded, and its clock is known."""

@@ -71,7 +71,6 @@ class Machine:
             raise Unavailable(f"{record.name}: {error.message}") from None
         self.clock = MachineClock()
         self._is_privileged = True
-        self._more_clients: list[Any] = []
         with translate_engine_errors():
             self.info: Mapping[str, Any] = self.client.info()
         if self.info["ID"] != record.engine_id:
@@ -88,8 +87,7 @@ class Machine:
         self.close()
 
     def close(self) -> None:
-        for client in (self.client, *self._more_clients):
-            client.close()
+        self.client.close()
 
     def describe(self) -> str:
         """Return a human-readable summary of the engine's version, resources and OS."""
@@ -172,14 +170,9 @@ class Machine:
 
     def attach(self, container: str, command: Sequence[str]) -> Any:
         """Run a command in a container, and return the SDK's connection to its input and output."""
-        client = self.client
-        if self.record.url.startswith("ssh://"):  # sshd allows ten channels in a connection.
-            client = connect(dict(self.record.variables), CONNECT_SECONDS)
-            self._more_clients.append(client)
         with translate_engine_errors():
-            return client.exec_start(
-                client.exec_create(container, command, stdin=True), socket=True
-            )
+            created = self.client.exec_create(container, command, stdin=True)
+            return self.client.exec_start(created, socket=True)
 
     def find_hosts(self, swarm: str) -> dict[str, Any]:
         """Return the running hosts of a swarm by name, as the engine lists them."""

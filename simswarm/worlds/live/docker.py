@@ -63,18 +63,14 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
-from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, get_context_variables
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, LOCAL_SOCKET, get_context_variables
 from simswarm.worlds.live.docker_arguments import build_host_options, healthcheck, log_config, mount
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine
 from simswarm.worlds.live.logs import fetch_log_lines, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
 from simswarm.worlds.live.overlay.engine_networks import ContainerNetworks
+from simswarm.worlds.live.ssh import SshAdapter
 from simswarm.worlds.sim.machine.containers import EngineSink
-
-try:
-    from paramiko import SSHException
-except ImportError:  # paramiko is not installed in host containers.
-    SSHException = ConnectionError
 
 MAX_CALLS = 8
 """Maximum number of concurrent calls of one node to the engine."""
@@ -87,7 +83,7 @@ A stop call additionally gets the container's grace period.
 SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
 SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
 CHECKED = "simswarm.checked"
-_CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError, SSHException, EOFError)
+_CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError)
 _ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
 
 
@@ -111,20 +107,30 @@ def connect(
         Unavailable: The engine is unreachable, or its first response exceeds `first_seconds`.
     """
     try:
-        settings = utils.kwargs_from_env(environment=environment)
-        _probe_unix_socket(utils.parse_host(settings.get("base_url")))
-        with contextlib.closing(
-            _create_api_client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)
-        ) as first:
-            version = first.version(api_version=False)["ApiVersion"]
-        return _create_api_client(version, CALL_TIMEOUT_SECONDS, settings)
+        with contextlib.ExitStack() as on_error:
+            client = _create_api_client(utils.kwargs_from_env(environment=environment))
+            on_error.callback(client.close)
+            client.trust_env = False  # REQUESTS_CA_BUNDLE would replace the engine's own CA.
+            client.timeout = first_seconds
+            # The SDK has no setter for the version, and a second client would log in again.
+            client._version = client.version(api_version=False)["ApiVersion"]
+            client.timeout = CALL_TIMEOUT_SECONDS
+            on_error.pop_all()
+    except requests.Timeout:
+        raise Unavailable(f"no Docker engine: no response within {first_seconds:g} s") from None
     except (errors.DockerException, OSError, *_CONNECTION_ERRORS) as error:
         raise Unavailable(f"no Docker engine: {error}") from None
+    return client
 
 
-def _create_api_client(version: str, seconds: float, settings: Mapping[str, Any]) -> Any:
-    client = docker.APIClient(version=version, timeout=seconds, **settings)
-    client.trust_env = False  # REQUESTS_CA_BUNDLE would replace the engine's own CA.
+def _create_api_client(settings: Mapping[str, Any]) -> Any:
+    url = settings.get("base_url", "")
+    if not url.startswith("ssh://"):
+        _probe_unix_socket(utils.parse_host(url))
+        return docker.APIClient(version=MINIMUM_DOCKER_API_VERSION, **settings)
+    # To the SDK, the connection is a Unix socket; its own SSH transport needs another library.
+    client = docker.APIClient(LOCAL_SOCKET, MINIMUM_DOCKER_API_VERSION)
+    client.mount("http+docker://", SshAdapter(url))
     return client
 
 
