@@ -205,6 +205,8 @@ def _engine(
         cable = f"{name} up master switch type veth peer name eth0 netns {process.pid}"
         _run_in_network(switch, f"ip link add {cable}")
         engine.shell(f"ip address add {engine.address}/24 dev eth0; ip link set eth0 up")
+        with engine.dropping():  # Its table remains, and must not look like a run's leftover.
+            pass
         yield engine
     finally:
         if process.poll() is None:
