@@ -15,6 +15,7 @@ from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.model import Event, Scenario
 from simswarm.serve.daemons import ApiState, Engines
 from simswarm.serve.host_ports import record_bound_ports
+from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.session import MANUAL, TURN_SECONDS, Session, load_served_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
@@ -193,10 +194,10 @@ class Playground:
             scenario = _drop_later_events(
                 self.session.recorder.build_scenario(self.session.now), to
             )
-            # The simulation holds only placeholders for the contents of secrets and configs.
-            await self._replace_session(
-                scenario, to, ApiState(payloads=self.engines.state.payloads)
-            )
+            # The simulation holds only placeholders for secrets and the contents of configs.
+            mask = SecretMask(self.session.mask.secrets)
+            state = ApiState(payloads=self.engines.state.payloads, mask=mask)
+            await self._replace_session(scenario, to, state)
 
     async def restart(self, scenario: Scenario) -> None:
         """Discard the session, and start from a result of `load_start_scenario`. Files are kept."""

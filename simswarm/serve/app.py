@@ -222,7 +222,8 @@ def _build_version_headers(engine: str) -> Headers:
 async def call_with_api_version(handler: Handler, request: ApiRequest) -> object:
     """Call a handler, and convert its response or error to the request's API version."""
     try:
-        return adapt_response_to_version(await handler(request), request.path, request.api)
+        response = request.state.mask.reveal(await handler(request))
+        return adapt_response_to_version(response, request.path, request.api)
     except Refusal as refusal:
         raise adapt_error_to_version(to_api_error(refusal.error), request.api) from None
     except ApiError as error:

@@ -18,6 +18,7 @@ from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.versions import Api, get_default_api
 from simswarm.serve.api_faults import ApiFaults, ToolRequest
 from simswarm.serve.probes import ProbeHistory
+from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.time import SECOND, Instant
@@ -250,6 +251,8 @@ class ApiState:
     """The JSON fields that have no effect on the simulation, keyed by object id."""
     payloads: dict[bytes, bytes] = field(default_factory=dict)
     """The real contents of secrets and configs, keyed by their placeholders."""
+    mask: SecretMask = field(default_factory=SecretMask)
+    """The real values of secret variables. The session shares this object."""
 
     def mask_payload(self, payload: bytes) -> bytes:
         """Store a secret's or config's data, and return a placeholder to use in the simulation."""
@@ -262,13 +265,15 @@ class ApiState:
         return b""
 
     def unmask_payload(self, data: bytes) -> bytes:
-        """Replace every known placeholder in `data` with the payload that it represents."""
-        if data in self.payloads or b"\0" not in data:  # Every placeholder has a NUL byte.
-            return self.payloads.get(data, data)
-        # A template embeds placeholders in other text. One may be the prefix of a longer one.
-        for masked in sorted(self.payloads, key=len, reverse=True):
-            data = data.replace(masked, self.payloads[masked])
-        return data
+        """Replace every known placeholder in `data` with the real payload or secret."""
+        if data in self.payloads:
+            return self.payloads[data]
+        if b"\0" in data:  # Every placeholder has a NUL byte.
+            # A template embeds placeholders in other text. One may be the prefix of a longer one.
+            for masked in sorted(self.payloads, key=len, reverse=True):
+                data = data.replace(masked, self.payloads[masked])
+        text: str = self.mask.reveal(data.decode(errors="surrogateescape"))
+        return text.encode(errors="surrogateescape")
 
 
 class Engines:
@@ -276,6 +281,7 @@ class Engines:
 
     def __init__(self, session: Session, state: ApiState | None = None) -> None:
         self.session, self.state = session, state or ApiState()
+        session.mask = self.state.mask
         self.hosts = session.world.hosts
         self.faults = ApiFaults()
         self.requests: MutableSequence[ToolRequest] = deque(maxlen=MAX_LOGGED_REQUESTS)

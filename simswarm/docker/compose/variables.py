@@ -201,7 +201,7 @@ def find_variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[Varia
         case str():
             for match in _VARIABLE.finditer(value):
                 if name := _split_variable_reference(match)[0]:
-                    is_passed_on = _is_opaque_to_swarm(path[2:], is_first=match.start() == 0)
+                    is_passed_on = is_opaque_to_swarm(path[2:], is_first=match.start() == 0)
                     yield VariableUse(name, ".".join(path), is_passed_on)
         case Mapping():
             for key, item in value.items():
@@ -213,7 +213,7 @@ def find_variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[Varia
                 yield from find_variable_uses(item, path)
 
 
-def _is_opaque_to_swarm(keys: tuple[str, ...], *, is_first: bool) -> bool:
+def is_opaque_to_swarm(keys: tuple[str, ...], *, is_first: bool) -> bool:
     """Return True if Swarm passes the value through without interpreting it.
 
     `keys` is the path below a service, volume etc. `is_first` is True if the value begins with the

@@ -206,8 +206,8 @@ async def _save(invocation: Invocation, name: str) -> None:
     await invocation.print(f"saved {name} {digest}")
     invocation.front_end.notify(
         f"Replay the session with `simswarm run {name}`, or continue it with "
-        f"`simswarm play {name}`. Secrets are saved as fingerprints, but docker command lines are "
-        "saved as typed, including any passwords in them."
+        f"`simswarm play {name}`. Secrets and secret variables are saved as fingerprints, but "
+        "configs and the rest of docker command lines are saved as typed."
     )
     if is_too_large(recording):
         invocation.front_end.notify(f"Warning: {name} is too large to load; save shorter sessions.")

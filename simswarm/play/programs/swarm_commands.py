@@ -6,14 +6,13 @@ is readable and replays. A command that only reads is answered without an event 
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from posixpath import basename
 
 from simswarm.docker.client import Command, Done, UsageError, parse
 from simswarm.docker.client.command_table import Help
-from simswarm.docker.client.commands import COMMANDS
+from simswarm.docker.client.commands import COMMANDS, join_words
 from simswarm.docker.client.commands.events import EventsCommand
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import DeferredUsageError
@@ -74,7 +73,7 @@ async def run_swarm_command(invocation: Invocation, words: Sequence[str]) -> int
     if isinstance(selection, Help):
         await invocation.print(selection.text)
         return 0
-    line = _join_words(["--host", invocation.node, *words])
+    line = join_words(["--host", invocation.node, *words])
     command = _parse_command(invocation, line)
     if isinstance(command, LogsCommand | EventsCommand):
         await require_daemon(invocation)
@@ -128,12 +127,6 @@ def _get_inactive_reason(invocation: Invocation) -> InactiveReason | None:
     return None if node is None else node.lifecycle.idle
 
 
-def _join_words(words: Sequence[str]) -> str:
-    """Return a command line that the client splits into exactly these words."""
-    # The client expands `$(docker swarm join-token …)` even inside quotes.
-    return shlex.join(words).replace("$(docker", "$''(docker")
-
-
 def _parse_command(invocation: Invocation, line: str) -> Command:
     versions = invocation.playground.session.runner.state.versions
     try:
@@ -168,6 +161,8 @@ async def _load_action(
             stdin = await invocation.read_input()
             files.secrets += [stdin] if kind == "secret" else []
     scenario, variables = playground.session.runner.scenario, invocation.environment
+    for name, value in variables.items():  # The shell may have expanded them in the line.
+        playground.session.mask.add_variable(name, value)
     try:
         action = parse_docker_action(
             line, stdin, scenario, files, variables, keep_secrets=not is_event
@@ -204,7 +199,7 @@ async def _run_as_event(invocation: Invocation, action: actions.Docker) -> Done:
     check_limits(invocation.playground, Event.model_construct(docker=action))
     try:
         # Running the reloaded command guarantees that a replay runs exactly the same one.
-        action = session.recorder.reload_docker_action(action)
+        action = session.recorder.reload_action(action)
     except ScenarioErrors as errors:
         reason = next(problem.message for problem in errors.problems if problem.is_error)
         raise CommandError(f"simswarm: this command can't be recorded: {reason}") from None

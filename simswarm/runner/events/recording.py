@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from io import StringIO
 from itertools import chain
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
@@ -21,6 +21,8 @@ from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.recorded_digest import format_digest_lines
 from simswarm.swarm.base.time import Instant, format_duration
 from simswarm.worlds.sim.world import World
+
+ActionT = TypeVar("ActionT", bound=actions.Docker | actions.Deploy)
 
 
 class EventRecorder:
@@ -103,8 +105,8 @@ class EventRecorder:
         kept = {"env": variables, "cluster": self._scenario.cluster}
         return exclude_unused_variables(recorded.model_copy(update=kept), unused)
 
-    def reload_docker_action(self, action: actions.Docker) -> actions.Docker:
-        """Return a docker command as a replay of the recording would load it.
+    def reload_action(self, action: ActionT) -> ActionT:
+        """Return a docker command or a deployment as a replay of the recording would load it.
 
         Raises:
             ScenarioErrors: A recording with this command could not be loaded.
@@ -114,11 +116,12 @@ class EventRecorder:
             include={"simswarm", "name", "cluster", "env"}, exclude_none=True, exclude_defaults=True
         )
         events = [Event.model_validate({"at": "0s", "join": name}) for name in sorted(self.joining)]
-        events.append(Event.model_construct(at=0, docker=action))
+        verb = "docker" if isinstance(action, actions.Docker) else "deploy"
+        events.append(Event.model_construct(at=0).model_copy(update={verb: action}))
         lines = "".join(map(_format_list_item, events))
         text = f"{format_scenario_data({'cluster': {}} | data)}events:\n{lines}"
-        loaded = load_locked(text).events[-1].docker
-        assert loaded is not None
+        loaded = load_locked(text).events[-1].action
+        assert isinstance(loaded, type(action))
         return loaded
 
 

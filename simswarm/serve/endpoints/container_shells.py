@@ -25,7 +25,7 @@ def build_container_shell(request: ApiRequest, container: LocalContainer) -> Exe
         for path, file in base.files.items()
     }
     return ExecShell(
-        base.variables,
+        request.state.mask.reveal(base.variables),
         files,
         stdin=base.stdin,
         directory=config.options.directory or "/",

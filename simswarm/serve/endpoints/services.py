@@ -181,7 +181,8 @@ async def _update_service(request: SwarmRequest) -> Json:
     # If the name is missing, dockerd generates a name, which differs from the current name.
     spec = replace(spec, name=spec.name or service.id)
     update = control.UpdateService(service.id, version, spec, rollback == "previous")
-    current = decode(_build_service_json(request, service)["Spec"], "swarm.ServiceSpec")
+    shown = request.state.mask.reveal(_build_service_json(request, service)["Spec"])
+    current = decode(shown, "swarm.ServiceSpec")
     if body.get("Networks") != current.get("Networks") and (
         body["TaskTemplate"].get("Networks") == current["TaskTemplate"].get("Networks")
     ):

@@ -119,6 +119,23 @@ def is_read_only(line: str) -> bool:
     return selection is None or selection.is_read_only
 
 
+def split_words(line: str) -> list[str]:
+    """Return the words of a command line after `docker`, or raise `UsageError`."""
+    try:
+        words = shlex.split(swarm.TOKEN_SUBSTITUTION.sub(r"@\1", line))
+    except ValueError:
+        raise UsageError("the command line has an unclosed quote") from None
+    if not words:
+        raise UsageError("expected a docker command, found none", "")
+    return words[1:] if words[0] == "docker" else words
+
+
+def join_words(words: list[str]) -> str:
+    """Return a command line that the client splits into exactly these words."""
+    # The client expands `$(docker swarm join-token …)` even inside quotes.
+    return shlex.join(words).replace("$(docker", "$''(docker")
+
+
 @lru_cache(maxsize=64)
 def _parse_line_cached(line: str) -> tuple[CommandLine, Selection | None]:
     """Return the parsed command and its selection, which is None for a request for help.
@@ -126,13 +143,7 @@ def _parse_line_cached(line: str) -> tuple[CommandLine, Selection | None]:
     The result is cached, because a scenario's command lines are parsed at every stage of loading
     and again when they run.
     """
-    try:
-        words = shlex.split(swarm.TOKEN_SUBSTITUTION.sub(r"@\1", line))
-    except ValueError:
-        raise UsageError("the command line has an unclosed quote") from None
-    if not words:
-        raise UsageError("expected a docker command, found none", "")
-    selection = COMMANDS.select(words[1:] if words[0] == "docker" else words)
+    selection = COMMANDS.select(split_words(line))
     if isinstance(selection, Help):
         return CommandLine(None, HelpCommand(selection.text)), None
     return CommandLine(selection.host, selection.syntax.make(selection.parsed)), selection

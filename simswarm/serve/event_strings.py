@@ -1,0 +1,142 @@
+"""Map a function over the strings of service specs, and of the events that contain such specs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Literal
+
+from simswarm.docker.client.command_table import Help
+from simswarm.docker.client.commands import COMMANDS, join_words, split_words
+from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
+from simswarm.docker.compose.variables import is_opaque_to_swarm
+from simswarm.scenario.grammar.forms import get_source_text
+from simswarm.scenario.loading.stack_files import LOCKED
+from simswarm.scenario.model import Event, actions
+from simswarm.scenario.model.environment import is_secret
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.wire.control import CreateService, UpdateService
+
+Role = Literal["variable", "text", "name"]
+"""A `NAME=value`, other text that Swarm only passes on, or a string that Swarm interprets."""
+Convert = Callable[[str, Role], str]
+
+_TEXT_FIELDS = ("command", "args", "test", "labels", "log_options", "options")
+_TEXT_FLAGS = re.compile(r"args|entrypoint|health-cmd|log-opt|mount(-add)?|.*label(-add)?")
+_DEFAULT = re.compile(r"(\$\{(\w+):?-)([^}$]+)")
+
+
+def map_spec(value: Any, convert: Convert, field: str = "") -> Any:
+    """Convert the strings of a service spec, or of its part with the name `field`."""
+    match value:
+        case Value():
+            names = value.__struct_fields__
+            return replace(value, **{n: map_spec(getattr(value, n), convert, n) for n in names})
+        case ((str(), str()), *_) if field in _TEXT_FIELDS:
+            return tuple(
+                (key, convert(text, "name" if key.startswith("com.docker.stack.") else "text"))
+                for key, text in value
+            )
+        case tuple():
+            return tuple(map_spec(item, convert, field) for item in value)
+        case str() if field == "env":
+            return convert(value, "variable")
+        case str():
+            return convert(value, "text" if field in _TEXT_FIELDS else "name")
+    return value
+
+
+def map_event(event: Event, convert: Convert) -> Event:
+    """Convert the strings that an event passes to services. Reload a stack if it has changed."""
+    changes: dict[str, object]
+    match action := event.action:
+        case actions.Call(request=CreateService() | UpdateService() as request):
+            changes = {"request": map_spec(request, convert)}
+        case actions.Deploy(stack=stack) | actions.Docker(stack=stack) if stack is not None:
+            changes = {"stack": stack._replace(content=_map_stack(stack.content, convert, ()))}
+        case actions.Docker(command=line, parsed=(_, CreateCommand() | UpdateCommand())):
+            changes = {"command": _map_command_line(line, convert)}
+        case actions.Update(env=env, labels=labels):
+            convert(action.image or "", "name")
+            changes = {
+                "command": map_spec(action.command, convert, "command"),
+                "env": env and {key: _map_variable(key, env[key], convert) for key in env},
+                "labels": labels and {key: convert(labels[key], "text") for key in labels},
+            }
+        case _:
+            return event
+    return event.model_copy(update={event.verb: action.model_copy(update=changes)})
+
+
+def _map_variable(name: str, value: str, convert: Convert) -> str:
+    return convert(f"{name}={value}", "variable")[len(name) + 1 :]
+
+
+def _map_command_line(line: str, convert: Convert) -> str:
+    words = split_words(line)
+    selection = COMMANDS.select(words)
+    assert not isinstance(selection, Help)
+    names, converted = list(selection.parsed.args[:1]), dict[str, str]()
+    for flag, values in (*selection.parsed.given.items(), ("args", selection.parsed.args[1:])):
+        if flag in ("env", "env-add", "env-rm"):
+            converted |= {value: convert(value, "variable") for value in values}
+        elif _TEXT_FLAGS.fullmatch(flag):
+            converted = {value: convert(value, "text") for value in values} | converted
+        else:
+            names += values
+        if flag.startswith("mount"):
+            names += re.findall(r"\b(?:source|src|target|dst|destination)=[^,]*", ",".join(values))
+    for name in names:
+        converted.pop(convert(name, "name"), None)
+
+    def convert_word(word: str) -> str:
+        for value, new in converted.items():
+            flag = word.removesuffix(value)  # `--env=A=b` and `-eA=b` begin with their flag.
+            if flag != word and re.fullmatch(r"(-\w+=?|--[\w-]+=)?", flag) and new != value:
+                return flag + new
+        return word
+
+    new_words = list(map(convert_word, words))
+    return line if new_words == words else join_words(new_words)
+
+
+def _map_stack(value: Any, convert: Convert, path: tuple[str, ...]) -> Any:
+    """Convert the strings of a stack file's content, in which `value` is at `path`."""
+    match value:
+        case Mapping() if path == (LOCKED,):  # It holds the further files of the stack.
+            return {k: _map_stack(v, convert, ()) if k == "more" else v for k, v in value.items()}
+        case Mapping():
+            if len(path) == 1:
+                convert(" ".join(map(str, value)), "name")
+            return {key: _map_stack(value[key], convert, (*path, str(key))) for key in value}
+        case list() | tuple():
+            return [_map_stack(item, convert, (*path, "") if path else ()) for item in value]
+        case None:
+            return None
+    text = get_source_text(value)
+    # Extensions often define the variables that services include through YAML aliases.
+    is_extension = any(key.startswith("x-") for key in path[:1] + path[2:])
+    if is_extension or "environment" in path[2:3] or path[2:4] == ("build", "args"):
+        name, _, content = (path[-1], "", text) if path[-1] else text.partition("=")
+        new = text.removesuffix(content) + _map_stack_string(name, content, convert)
+    elif is_opaque_to_swarm(path[2:], is_first=False):
+        new = _map_stack_string("", text, convert)
+    else:
+        new = convert(text, "name")
+    return value if new == text else new
+
+
+def _map_stack_string(name: str, text: str, convert: Convert) -> str:
+    """Convert a string that is yet to be interpolated. `name` is its variable, if it has one."""
+
+    def convert_default(found: re.Match[str]) -> str:
+        start, variable, default = found.groups()
+        owner = variable if is_secret(variable, default) else name
+        return start + _map_variable(owner, default, convert)
+
+    if "$" in text.replace("$$", ""):
+        return convert(_DEFAULT.sub(convert_default, text), "text")
+    text = text.replace("$$", "$")
+    return (_map_variable(name, text, convert) if name else convert(text, "text")).replace(
+        "$", "$$"
+    )

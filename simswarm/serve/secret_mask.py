@@ -1,0 +1,146 @@
+"""Replace the secrets in a session's events with fingerprints, and restore them for clients.
+
+Events are masked before they run. The simulation, its trace and its digest therefore depend only on
+what the recording contains. The fingerprints are those of a scenario's secret variables.
+
+Invariants:
+    I1. Only strings that Swarm passes on are changed: never a name, an image or a constraint.
+    I2. Equal strings stay equal, and different strings stay different, so that an update replaces
+        the tasks exactly if it would with the real values.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from simswarm.scenario.model import Event
+from simswarm.scenario.model.environment import is_secret
+from simswarm.scenario.redaction import redact
+from simswarm.serve.event_strings import Role, map_event, map_spec
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.specs import ServiceSpec
+
+_MIN_SEARCH_LENGTH = 6
+"""A shorter secret is masked only in its own variable: elsewhere, a match is likely accidental."""
+_TEMPLATE = re.compile(r"(\{\{(?:\s*\.[\w.]+\s*\}\})?)")
+"""The start of a template, or a whole simple one. Swarm validates and expands these."""
+_WORD = re.compile(r"""([\w.-]+=)?((?:[^\s'",;$]|(?<!=)\$(?!\$?[{(A-Z_]))*)""")
+"""A word of a command, with an optional `name=`. It ends at a reference to a variable."""
+_ID = "[0-9a-f]{12,}"
+"""An id or a digest, which may contain the digits of a fingerprint by chance."""
+
+
+@dataclass(eq=False, repr=False)
+class SecretMask:
+    """The secrets that a session's clients have sent, which are kept only in memory."""
+
+    secrets: dict[str, str] = field(default_factory=dict)
+    """The secrets by fingerprint."""
+    _masked: dict[tuple[str, Role], str] = field(default_factory=dict)
+    """The results for earlier strings, which must not change as more secrets become known."""
+    _names: set[str] = field(default_factory=set)
+    _stored: set[ServiceSpec] = field(default_factory=set)
+    """The specs whose strings are already in `_masked` and `_names`."""
+
+    def add_variable(self, name: str, value: str) -> str:
+        """Remember a variable's value if it is a secret, and return what replaces the value."""
+        if not is_secret(name, value):
+            return value
+        parts = _TEMPLATE.split(value)
+        parts[::2] = [part and self._add_secret(name, part) for part in parts[::2]]
+        return "".join(parts)
+
+    def _add_secret(self, name: str, value: str) -> str:
+        masked = redact(name, value.encode(errors="replace"))
+        while self.secrets.get(masked, value) != value:
+            masked += "+"  # A different secret has the same fingerprint.
+        if masked not in self.secrets:
+            self.secrets[masked] = value
+            for (_, role), text in list(self._masked.items()):
+                if masked in text:  # The scenario had the fingerprint first.
+                    self._keep_stored(text, role)
+        return masked
+
+    def mask(self, event: Event, stored: Iterable[ServiceSpec]) -> Event:
+        """Return an event without secrets. `stored` are the specs of the swarm's services."""
+        specs = dict.fromkeys(stored)
+        map_spec(tuple(spec for spec in specs if spec not in self._stored), self._keep_stored)
+        self._stored = set(specs)
+        map_event(event, self._learn)
+        # A secret that is part of a name is public, and other strings may refer to that name.
+        public = "\n".join(self._names)
+        searched = {
+            secret: masked
+            for masked, secret in self.secrets.items()
+            if len(secret) >= _MIN_SEARCH_LENGTH and secret not in public
+        }
+        return map_event(event, lambda text, role: self._mask_string(text, role, searched))
+
+    def _keep_stored(self, text: str, role: Role) -> str:
+        """Make a stored string map to itself when a client sends it back, revealed or not."""
+        if role != "name":
+            self._masked[text, role] = self._masked[self.reveal(text), role] = text
+        return self._learn(text, role)
+
+    def _learn(self, text: str, role: Role) -> str:
+        if role == "name":
+            self._names.add(text)
+        elif role == "variable" and (text, role) not in self._masked:
+            self.add_variable(*text.partition("=")[::2])
+        return text
+
+    def _mask_string(self, text: str, role: Role, searched: dict[str, str]) -> str:
+        if role == "name":
+            return text
+        if (text, role) not in self._masked:
+            name, equals, value = text.partition("=") if role == "variable" else ("", "", text)
+            if equals and is_secret(name, value):
+                value = self.add_variable(name, value)
+            else:
+                value = self._mask_text(value, searched)
+            self._masked[text, role] = name + equals + value
+        return self._masked[text, role]
+
+    def _mask_text(self, text: str, searched: dict[str, str]) -> str:
+        """Mask the `searched` secrets, and the words that are secrets by their form."""
+
+        def mask_word(found: re.Match[str]) -> str:
+            if not is_secret("", found[0]):
+                return found[0]
+            prefix, value = found[1] or "", self.reveal(found[2])
+            return prefix + self.add_variable("" if is_secret("", value) else "PASSWORD", value)
+
+        if present := sorted((secret for secret in searched if secret in text), key=len):
+            pattern = "|".join(map(_build_search_pattern, reversed(present)))
+            text = re.sub(pattern, lambda found: searched[found[0]], text)
+        return _WORD.sub(mask_word, text)
+
+    def reveal(self, value: Any) -> Any:
+        """Return a string, JSON or a `Value` with the real secrets in place of fingerprints."""
+        match value:
+            case _ if not self.secrets:
+                return value
+            case str() if present := [masked for masked in self.secrets if masked in value]:
+                pattern = "|".join([_ID, *map(re.escape, sorted(present, key=len, reverse=True))])
+                return re.sub(pattern, lambda found: self.secrets.get(found[0], found[0]), value)
+            case dict():
+                return {key: self.reveal(item) for key, item in value.items()}
+            case list() | tuple() if type(value) in (list, tuple):
+                return type(value)(map(self.reveal, value))
+            case Value():
+                names = value.__struct_fields__
+                return replace(value, **{name: self.reveal(getattr(value, name)) for name in names})
+        return value
+
+
+def _build_search_pattern(secret: str) -> str:
+    """Return a regex for a secret. A plain word must stand alone, or follow a flag such as `-p`.
+
+    Otherwise, the password `secret` would change the path `/run/secrets/db`.
+    """
+    if secret.isalpha() or secret.isdigit():
+        return rf"(?:(?<![\w/.${{-])|(?<=(?<![\w-])-\w)){secret}(?![\w/.=-])"
+    return re.escape(secret)
