@@ -103,7 +103,9 @@ def _require_same_machines(folder: StateFolder, options: LiveOptions) -> None:
 
 def _take_down_after_run(done: Run, folder: StateFolder, say: Say) -> None:
     try:
-        _report_leftover_resources(take_down(folder), folder, say)
+        # A run that ended early may have waited for a silent machine already.
+        gently = "undecided" not in done.result["live"]
+        _report_leftover_resources(take_down(folder, gently=gently), folder, say)
     except KeyboardInterrupt:
         raise InterruptedRun(done) from None
 

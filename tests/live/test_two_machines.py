@@ -8,8 +8,11 @@ from __future__ import annotations
 import json
 import os
 import signal
+import subprocess
 import tempfile
+import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +51,17 @@ expect:
   - {converged: {after: crash, within: 90s}}
 """
 QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
+SPREAD = """
+simswarm: 1
+name: spread
+stack: {services: {web: {image: shop/web:1, deploy: {mode: global}}}}
+images: {shop/web:1: {listen: 0s}}
+cluster: {managers: 1, workers: 1}
+until: 10m
+expect:
+  - {eventually: "services.web.running == 2", within: 5m}
+  - {always: "nodes.m1.status == 'ready'"}
+"""
 NETWORK = r"""
 iptables-save | grep -v '^#' | sed 's/ \[.*//'
 nft list tables; ip -4 route | sed 's| linkdown||'; ss -Hlnu
@@ -165,6 +179,47 @@ def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -
             os.kill(machines[1].pid, signal.SIGCONT)
     assert "host w1 has not responded" in supervisor.result["live"]["undecided"]
     assert "may be left: far:" in supervisor.messages
+    assert simswarm(["live", "down"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("swarm", "interrupt"),
+    [
+        ("simswarm", None),
+        ("docker", signal.SIGINT),
+        pytest.param("docker", None, marks=pytest.mark.soak),
+        pytest.param("simswarm", signal.SIGTERM, marks=pytest.mark.soak),
+    ],
+)
+def test_a_run_ends_soon_after_a_machine_is_unplugged(
+    machines: Machines, swarm: str, interrupt: signal.Signals | None
+) -> None:
+    near, far = machines
+    Path("spread.yaml").write_text(SPREAD)
+    words = "spread.yaml", "--on", f"near,far-jump={far.address}", "--swarm", swarm
+    # Only the jump host can reach the sshd of `far`.
+    with far.dropping(f"-p tcp ! -s {near.address}"), Supervisor(*words) as supervisor:
+        label = supervisor.wait_until_up()
+        for engine, node in ((near, "m1"), (far, "w1")):
+            tasks = partial(engine.docker, "exec", f"simswarm-{label}-{node}", "docker", "ps", "-q")
+            supervisor.wait_for(tasks)
+        time.sleep(3)  # The manager and the supervisor have yet to learn that the tasks run.
+        with far.unplugged():
+            limit = time.monotonic() + (10 if interrupt else 60)
+            if interrupt:
+                time.sleep(1)
+                os.killpg(supervisor.process.pid, interrupt)  # A terminal signals the whole group.
+            assert supervisor.wait() == (130 if interrupt else 3)
+            assert time.monotonic() < limit
+            leftovers = ["pgrep", "--full", "--list-full", f"ssh .*{far.folder.parent}/ssh_config"]
+            assert subprocess.run(leftovers, capture_output=True).stdout == b""
+    result = supervisor.result
+    assert result["verdict"] == "undecided"
+    assert result["live"]["machines"] == {"near": ["m1"], "far-jump": ["w1"]}
+    assert result["expectations"][0]["verdict"] == "pass", result["expectations"]
+    assert ("interrupted" if interrupt else "it runs on far-jump") in result["live"]["undecided"]
+    assert "may be left: far-jump:" in supervisor.messages
+    assert not near.docker("ps", "-aq")
     assert simswarm(["live", "down"]) == 0
 
 

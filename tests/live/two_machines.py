@@ -3,10 +3,11 @@
     ssh (198.18.7.254) ── switch ─┬─ near (198.18.7.1)   its monotonic clock is 1,000 s ahead
                                   └─ far  (198.18.7.2)   3,000 s ahead
 
-The Docker contexts `near` and `far` use SSH. `near-socket` and `far-tls` lead to the same engines
-without passing the switch. An `ssh` on the PATH runs the real one in the switch's namespace, with
-its own configuration. Nothing outside the namespaces and one directory is changed, and a machine
-ends with its `dockerd`, or with the process that started it.
+The Docker contexts `near` and `far` use SSH, and `far-jump` has `near` as its ProxyJump.
+`near-socket` and `far-tls` lead to the same engines without passing the switch. An `ssh` on the
+PATH runs the real one in the switch's namespace, with its own configuration. Nothing outside the
+namespaces and one directory is changed, and a machine ends with its `dockerd`, or with the process
+that started it.
 """
 
 from __future__ import annotations
@@ -50,6 +51,10 @@ IdentityFile {folder}/key
 IdentitiesOnly yes
 UserKnownHostsFile {folder}/known_hosts
 KexAlgorithms curve25519-sha256
+Host behind-near
+  HostName 198.18.7.2
+  User root
+  ProxyJump root@198.18.7.1
 """
 
 
@@ -140,6 +145,7 @@ def two_machines(folder: Path, images: Sequence[str]) -> Iterator[tuple[Engine, 
         far = started.enter_context(_engine(folder, switch, "far", 2, 3000, listener, *tls))
         for engine in (near, far):
             write_context(folder, engine.name, f"ssh://root@{engine.address}")
+        write_context(folder, "far-jump", "ssh://behind-near")
         write_context(folder, "near-socket", near.url)
         write_context(folder, "far-tls", "tcp://{}:{}".format(*listener.getsockname()))
         yield near, far

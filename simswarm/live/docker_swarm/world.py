@@ -322,7 +322,7 @@ class DockerWorld(RealTimeWorld[DockerNode]):
     def _on_exited(self, name: str, exit: commands.Exited) -> None:
         node = self.hosts.get(name)
         if node is None or not self.is_stopping(name):
-            log = self.fleet.ask(name, commands.ReadLog("engine"), str)
+            log = self.fleet.read_log(name, "engine")
             raise ObservationLostError(f"the Docker engine of {name} has exited:\n{log}")
         self._record_crash(name, "nothing", reason="shutdown")
         self._stop_dockerd(node, commands.PowerOff("nothing"))

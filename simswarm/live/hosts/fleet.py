@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
+import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from types import NoneType
 from typing import TypeVar
 
@@ -32,6 +33,10 @@ RESPONSE_SECONDS = 30.0
 """The timeout for a command during a run."""
 START_SECONDS = 900.0
 """The timeout for a command while the hosts start; an emulated machine needs minutes."""
+LOG_SECONDS = 2.0
+"""The timeout for a log that explains why a run ends; Ctrl-C is deferred in the meantime."""
+FLUSH_SECONDS = 1.0
+"""The time that closing waits for the commands sent with `tell`."""
 
 
 class Fleet:
@@ -131,11 +136,19 @@ class Fleet:
         host = self.hosts[name]
         return _wait_for_response(host, host.ask(command, result_type), RESPONSE_SECONDS)
 
+    def read_log(self, name: str, program: commands.Program) -> str:
+        """Return the end of the log of a program in a host, or the reason why it is missing."""
+        host = self.hosts[name]
+        try:
+            return _wait_for_response(host, host.ask(commands.ReadLog(program), str), LOG_SECONDS)
+        except Unavailable as error:
+            return f"its log can't be read: {error.message}"
+
     def tell(self, name: str, command: commands.Command) -> None:
         """Send a command to a host without waiting; a failure is raised later by `check`."""
         self._pending.append(self.hosts[name].ask(command, object))
 
-    def check(self, now: Instant) -> None:
+    def check(self, now: Instant, longest_silence: Duration) -> None:
         """Check that all hosts are responsive, and that no command sent with `tell` has failed.
 
         Raises:
@@ -143,11 +156,7 @@ class Fleet:
         """
         for host in self.hosts.values():
             self.clock_precision = max(self.clock_precision, host.machine.clock.precision)
-            if host.lost:
-                raise Unavailable(f"the connection to host {host.name} was lost: {host.lost}")
-            if now - host.last_heard > LONGEST_SILENCE:
-                seconds = LONGEST_SILENCE // SECOND
-                raise Unavailable(f"host {host.name} has not responded for {seconds} s")
+            host.check(now, longest_silence)
         for response in [response for response in self._pending if response.done()]:
             self._pending.remove(response)
             response.result()
@@ -162,14 +171,20 @@ class Fleet:
 
     def close(self) -> None:
         """Close all streams; the hosts keep running."""
-        self._resources.close()
+        try:
+            wait(self._pending, FLUSH_SECONDS)  # Closing a stream discards what it hasn't sent.
+        finally:
+            self._resources.close()
 
 
 def _wait_for_response(host: Host, response: Future[T], seconds: float = START_SECONDS) -> T:
-    try:
-        return response.result(seconds)
-    except TimeoutError:
-        raise Unavailable(f"host {host.name} doesn't respond") from None
+    limit = time.monotonic() + seconds
+    while not wait([response], 0.5).done:
+        if host.connected.done():  # Only then does it send heartbeats.
+            host.check(time.monotonic_ns(), LONGEST_SILENCE)
+        if time.monotonic() > limit:
+            raise Unavailable(f"host {host.name} on {host.machine.record.name} doesn't respond")
+    return response.result()
 
 
 @contextlib.contextmanager

@@ -2,7 +2,9 @@
 
 The stream is served by an event loop in another thread, so every method may block on it.
 
-Invariant: a stream that is lost stays lost. All open and later commands then fail.
+Invariants:
+    I1. A stream that is lost stays lost. All open and later commands then fail.
+    I2. Nothing blocks in the loop's thread, which serves the hosts of all machines.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ import asyncio
 import contextlib
 import itertools
 import socket
+import ssl
 import struct
 import time
 from collections import deque
@@ -21,10 +24,11 @@ import msgspec
 
 from simswarm.live.hosts.machine import Machine
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.swarm.base.time import Instant, Now
+from simswarm.swarm.base.time import SECOND, Duration, Instant, Now
 from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.lan import lan_address
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
+from simswarm.worlds.live.ssh import SshSocket
 
 T = TypeVar("T")
 CLOCK_SECONDS = 0.5
@@ -34,6 +38,7 @@ _RELAY = ("socat", "-", f"UNIX-CONNECT:{commands.AGENT_SOCKET},retry=6000,interv
 _DOCKER_HEADER = struct.Struct("!BxxxI")
 """The frame header of Docker's multiplexed output stream: stream number and payload length."""
 _STDOUT = 1
+_WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 class Host:
@@ -64,12 +69,15 @@ class Host:
         self._open: dict[int, tuple[Future[Any], Any]] = {}
         """The pending commands by id, each with its future and its result type."""
         self._received = bytearray()
+        self._outgoing = bytearray()
+        """The bytes for which the stream had no capacity yet."""
         self._unsent: list[bytes] = []
         self._writer: asyncio.StreamWriter | None = None
         self._channels = Multiplexer(self._send)
         self._attached = machine.attach(container, _RELAY)
         # The SDK returns a file for plain sockets, and the connection itself for TLS.
         self._stream = getattr(self._attached, "_sock", self._attached)
+        self._stream.setblocking(False)
         self.connected: Future[None] = Future()
         """Done when the agent has responded, and its clock is known."""
         self._serving = asyncio.run_coroutine_threadsafe(self._serve_connection(), loop)
@@ -86,10 +94,28 @@ class Host:
         self._loop.call_soon_threadsafe(self._open_channel, target, ours)
         return theirs
 
+    def check(self, now: Instant, longest_silence: Duration) -> None:
+        """Check that the stream is open, and that the host has responded recently.
+
+        Raises:
+            Unavailable: it is lost, or has been silent for more than `longest_silence`.
+        """
+        if self.lost:
+            raise self._build_lost_error()
+        if (silence := now - self.last_heard) > longest_silence:
+            raise Unavailable(
+                f"host {self.name} has not responded for {silence / SECOND:.0f} s; "
+                f"it runs on {self.machine.record.name}"
+            )
+
     def close(self) -> None:
         """Close the stream; the host keeps running."""
         self._loop.call_soon_threadsafe(self._mark_lost, "the supervisor closed the connection")
-        self._serving.result()
+        try:
+            self._serving.result()
+        finally:  # Not in the loop's thread, because this may wait for `ssh` to end.
+            self._attached._response.close()
+            self._stream.close()
 
     # ── in the loop's thread ─────────────────────────────────────────────────────────────────
 
@@ -114,8 +140,6 @@ class Host:
             reading_clock.cancel()
             await asyncio.wait([reading_clock])
             await self._channels.close()
-            self._attached._response.close()
-            self._stream.close()
 
     async def _read_clock(self) -> None:
         with contextlib.suppress(Unavailable):
@@ -162,21 +186,34 @@ class Host:
                 response.set_result(msgspec.json.decode(message.result, type=result_type))
 
     def _send(self, data: bytes) -> None:
-        if self.lost:
-            return
+        if not self.lost:
+            self._outgoing += data
+            # Otherwise a large image for a slow machine would pile up in memory.
+            if len(self._outgoing) > CHUNK_BYTES:
+                self._channels.has_capacity.clear()
+            self._loop.add_writer(self._stream.fileno(), self._on_writable)
+
+    def _on_writable(self) -> None:
         try:
-            self._stream.sendall(data)
+            del self._outgoing[: self._stream.send(self._outgoing)]
+        except _WOULD_BLOCK:
+            return
         except OSError as error:
-            self._mark_lost(str(error))
+            self._on_stream_ended(str(error))
+        if not self._outgoing:
+            self._loop.remove_writer(self._stream.fileno())
+            self._channels.has_capacity.set()
 
     def _on_readable(self) -> None:
         try:
             data = self._stream.recv(CHUNK_BYTES)
+        except _WOULD_BLOCK:  # Only a part of a TLS record has arrived.
+            return
         except OSError as error:
-            self._mark_lost(str(error))
+            self._on_stream_ended(str(error))
             return
         if not data:
-            self._mark_lost("the host has exited, or its machine has closed the connection")
+            self._on_stream_ended("the host has exited, or its machine has closed the connection")
         self._received += data
         while len(self._received) >= _DOCKER_HEADER.size:
             descriptor, length = _DOCKER_HEADER.unpack_from(self._received)
@@ -187,11 +224,16 @@ class Host:
                 self._channels.feed(bytes(self._received[_DOCKER_HEADER.size : end]))
             del self._received[:end]
 
+    def _on_stream_ended(self, reason: str) -> None:
+        errors = self._stream.read_errors() if isinstance(self._stream, SshSocket) else ""
+        self._mark_lost(f"{reason} (ssh: {errors})" if errors else reason)
+
     def _mark_lost(self, reason: str) -> None:
         if self.lost:
             return
         self.lost = reason
         self._loop.remove_reader(self._stream.fileno())
+        self._loop.remove_writer(self._stream.fileno())
         if self._writer is not None:
             self._writer.transport.abort()
         for response in (self.connected, *(response for response, _ in self._open.values())):
@@ -200,4 +242,7 @@ class Host:
         self._open.clear()
 
     def _build_lost_error(self) -> Unavailable:
-        return Unavailable(f"the connection to host {self.name} was lost: {self.lost}")
+        return Unavailable(
+            f"the connection to host {self.name} was lost: {self.lost}; "
+            f"it ran on {self.machine.record.name}"
+        )

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Mapping, Sequence
-from typing import Any, Self
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, wait
+from typing import Any, Self, TypeVar
 
 import requests
 from docker import errors, types
@@ -16,6 +17,7 @@ from docker import errors, types
 from simswarm.live.hosts.choice import CONNECT_SECONDS
 from simswarm.live.hosts.clock import MachineClock
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.hosts.threads import call_in_background
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.docker import (
     NODE,
@@ -29,11 +31,14 @@ from simswarm.worlds.live.guest.disk import LOOP_DEVICES
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.interrupts import deferred_interrupts
 
+T = TypeVar("T")
 MEBIBYTE = 1 << 20
 MAX_PIDS = 8192
 """The maximum number of processes and threads in one host."""
 REMOVE_SECONDS = 120.0
 """The timeout for the removal of a swarm's hosts."""
+HURRIED_SECONDS = 4.0
+"""The time after which a silent engine is given up when the user is waiting, as after Ctrl-C."""
 _CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE")
 """The capabilities that a host needs; used if the engine can't grant `--privileged`."""
 _PORT_IS_TAKEN = ("port is already allocated", "address already in use")
@@ -58,15 +63,16 @@ def compute_host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
 class Machine:
     """A connection to a machine's engine. Methods raise `Unavailable` if it doesn't respond."""
 
-    def __init__(self, record: MachineRecord) -> None:
-        """Connect to the engine.
+    def __init__(self, record: MachineRecord, *, is_hurried: bool = False) -> None:
+        """Connect to the engine; with `is_hurried`, give it up after `HURRIED_SECONDS` of silence.
 
         Raises:
             Unavailable: it doesn't respond, or is another engine than that of the record.
         """
         self.record = record
+        self._patience = HURRIED_SECONDS if is_hurried else CONNECT_SECONDS
         try:
-            self.client = connect(dict(record.variables), CONNECT_SECONDS)
+            self.client = connect(dict(record.variables), self._patience)
         except Unavailable as error:
             raise Unavailable(f"{record.name}: {error.message}") from None
         self.clock = MachineClock()
@@ -93,6 +99,28 @@ class Machine:
         """Return a human-readable summary of the engine's version, resources and OS."""
         return "Docker Engine {ServerVersion}, {NCPU} CPUs, {OperatingSystem}".format_map(self.info)
 
+    def _wait_while_reachable(self, work: Future[T], seconds: float) -> T:
+        """Return the result of a slow call, unless the engine ignores a ping for `seconds`."""
+        try:
+            while not wait([work], 0.5).done:
+                self.client.get(f"{self.client.base_url}/_ping", timeout=seconds)
+        except (Unavailable, requests.RequestException):
+            if not work.done():
+                raise Unavailable(f"{self.record.name} has stopped responding") from None
+        with translate_engine_errors():
+            return work.result()
+
+    def _call_uninterrupted(self, call: Callable[[], T]) -> T:
+        """Make a call that Ctrl-C interrupts only if the engine doesn't respond.
+
+        An engine would still create an abandoned container, perhaps after the search for leftovers.
+        """
+        with deferred_interrupts() as interrupts:
+            work = call_in_background(call)
+            while not interrupts and not wait([work], 0.1).done:
+                pass
+            return self._wait_while_reachable(work, HURRIED_SECONDS)
+
     def run_script(self, swarm: str, image: str, script: str, network: str = "none") -> str:
         """Run a shell script in a temporary container, and return the script's output."""
         settings = self.client.create_host_config(
@@ -101,7 +129,8 @@ class Machine:
             device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
             log_config=types.LogConfig(type="json-file"),
         )
-        with deferred_interrupts(), translate_engine_errors():
+
+        def run() -> tuple[int, str]:
             container = self.client.create_container(
                 image,
                 ["sh", "-c", script],
@@ -112,17 +141,19 @@ class Machine:
             try:
                 self.client.start(container)
                 code = self.client.wait(container, timeout=self.client.timeout)["StatusCode"]
-                output = self.client.logs(container, stderr=bool(code)).decode(errors="replace")
+                return code, self.client.logs(container, stderr=bool(code)).decode(errors="replace")
             finally:
                 self.client.remove_container(container, force=True)
+
+        code, output = self._call_uninterrupted(run)
         if code:
             raise Unavailable(f"{self.record.name} can't run {image}: {output.strip()}")
-        return str(output)
+        return output
 
     def start_host(self, swarm: str, plan: HostPlan, name: str, image: str) -> None:
         """Create and start the host container of the node `name`."""
-        # After Ctrl-C the engine would still create it, perhaps later than the search for it.
-        with deferred_interrupts(), translate_engine_errors():
+
+        def start() -> None:
             try:
                 self.client.start(self._create_host_container(swarm, plan, name, image))
             except errors.APIError as error:
@@ -135,7 +166,9 @@ class Machine:
                     raise
                 self._is_privileged = False
                 self._remove_containers(build_label_filter(swarm, name))
-                self.start_host(swarm, plan, name, image)
+                start()
+
+        self._call_uninterrupted(start)
 
     def _create_host_container(self, swarm: str, plan: HostPlan, name: str, image: str) -> str:
         labels = {SWARM: swarm, NODE: name}
@@ -182,8 +215,8 @@ class Machine:
 
     def remove_hosts(self, swarm: str) -> int:
         """Remove a swarm's host containers and their volumes; return the number of containers."""
-        with translate_engine_errors():
-            return self._remove_containers(build_label_filter(swarm))
+        work = call_in_background(lambda: self._remove_containers(build_label_filter(swarm)))
+        return self._wait_while_reachable(work, self._patience)
 
     def _remove_containers(self, filters: dict[str, list[str]]) -> int:
         seen: set[str] = set()

@@ -62,6 +62,8 @@ class HostedNode(LiveNode):
         self._host = fleet.hosts[self.name]
         self._started: Future[None] | None = None
         self._exit: commands.Exited | None = None
+        self._final_trace_size: Future[int] | None = None
+        """The response to the power-off that follows an exit of the process."""
         self._trace_channel = self._host.open_channel("trace")
         self._trace_size = 0
         """The bytes of the trace that have arrived."""
@@ -83,7 +85,7 @@ class HostedNode(LiveNode):
         key = load_or_create_shared_key(
             (self._state.path / self.process_config.socket).with_name(KEY_FILE)
         )
-        self._exit = None
+        self._exit = self._final_trace_size = None
         self._started = self._host.ask(commands.StartNode(encode_config(config), key), NoneType)
 
     async def _connect(self) -> socket.socket:
@@ -137,18 +139,19 @@ class HostedNode(LiveNode):
             ending = Ending(str(self._started.exception()))
         else:
             return None
-        try:
-            self._receive_trace_up_to(self._fleet.ask(self.name, commands.PowerOff("nothing"), int))
-        except Unavailable as error:
-            raise ObservationLostError(error.message) from None
-        return ending
+        if self._final_trace_size is None:
+            self._final_trace_size = self._host.ask(commands.PowerOff("nothing"), int)
+        size = self._final_trace_size
+        if size.done() and size.exception():
+            raise ObservationLostError(str(size.exception()))
+        return ending if size.done() and self._trace_size >= size.result() else None
 
     @property
     def _log_location(self) -> str:
         return f"docker exec {self._host.container[:12]} cat {STATE}/node.log"
 
     def log_tail(self) -> str:
-        return self._fleet.ask(self.name, commands.ReadLog("node"), str)
+        return self._fleet.read_log(self.name, "node")
 
     # ── the trace ────────────────────────────────────────────────────────────────────────────
 

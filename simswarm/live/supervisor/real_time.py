@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from simswarm.extras import needed_by
 from simswarm.live.hosts.links import list_latency_probe_pairs
 from simswarm.live.supervisor.containers import ContainerRecords
-from simswarm.live.supervisor.following import STALL, ObservationLostError
+from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, ObservationLostError
 from simswarm.live.supervisor.notes import DeduplicatedWarnings
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.effects import Field
@@ -425,6 +425,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 raise ObservationLostError(
                     f"simswarm itself failed: {describe_os_error(error)}"
                 ) from error
+            except ObservationLostError:
+                # The timeout of a trace or a poll can expire just before that of a silent host.
+                self._check_hosts(time.monotonic_ns(), LONGEST_SILENCE // 2)
+                raise
             if self._failure is not None:
                 raise self._failure
             await asyncio.sleep(TURN_SECONDS)
@@ -442,13 +446,17 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         if horizon > self.now:
             self.env.run(until=horizon)
 
+    def _check_hosts(self, now: Instant, longest_silence: Duration) -> None:
+        try:
+            if self.fleet is not None:
+                self.fleet.check(now, longest_silence)
+        except Unavailable as error:
+            raise ObservationLostError(error.message) from None
+
     def _check_host_connections(self, now: Instant) -> None:
         if self.fleet is None:
             return
-        try:
-            self.fleet.check(now)
-        except Unavailable as error:
-            raise ObservationLostError(error.message) from None
+        self._check_hosts(now, LONGEST_SILENCE)
         for name, host in self.fleet.hosts.items():
             while host.news:
                 news = host.news.popleft()

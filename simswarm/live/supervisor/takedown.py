@@ -17,10 +17,12 @@ import os
 import signal
 import subprocess
 import time
+from functools import partial
 from pathlib import Path
 
 from simswarm.extras import MissingExtra, needed_by
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.hosts.threads import call_in_background
 from simswarm.live.supervisor.processes import (
     find_api_processes,
     find_node_processes,
@@ -53,6 +55,8 @@ class TakedownResult(Value, frozen=True):
 def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) -> TakedownResult:
     """Stop a swarm's processes and containers, and delete its files unless `keep` is true.
 
+    Without `gently`, processes get no grace period, and a silent machine only a few seconds.
+
     Raises:
         NotFound: no such swarm.
         FailedPrecondition: the directory can't be trusted (`StateFolder.load`).
@@ -77,19 +81,24 @@ def terminate_swarm(label: str, hosts: HostPlan | None, *, gently: bool = True) 
             max(0, processes - len(left)), 0, f"these processes didn't exit: {pids}"
         )
     removed, warnings = 0, []
-    for machine in () if hosts is None else hosts.machines:
+    # All machines at once, so that the timeouts of silent ones don't add up.
+    removals = [
+        call_in_background(partial(_remove_hosts, label, machine, gently=gently))
+        for machine in (() if hosts is None else hosts.machines)
+    ]
+    for removal in removals:
         try:
-            removed += _remove_hosts(label, machine)
+            removed += removal.result()
         except (Unavailable, MissingExtra) as error:
             warnings.append(f"containers labelled simswarm.swarm={label} may be left: {error}")
     return TakedownResult(processes, removed, "; ".join(warnings))
 
 
-def _remove_hosts(label: str, record: MachineRecord) -> int:
+def _remove_hosts(label: str, record: MachineRecord, *, gently: bool) -> int:
     with needed_by("simswarm live"):
         from simswarm.live.hosts.machine import Machine
 
-    with Machine(record) as machine:
+    with Machine(record, is_hurried=not gently) as machine:
         return machine.remove_hosts(label)
 
 

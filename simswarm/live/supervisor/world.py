@@ -46,7 +46,7 @@ from simswarm.worlds.live.control import (
     Stop,
 )
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
-from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program, ReadLog
+from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program
 from simswarm.worlds.live.node_process import DISK_FOLDER
 from simswarm.worlds.live.traces import Watermark
 from simswarm.worlds.sim.distributions import MILLION
@@ -294,7 +294,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
     def _on_exited(self, name: str, exit: Exited) -> None:
         assert self.fleet is not None, "unexpected host exit report with --engine none"
         if exit.program == "engine":
-            log = self.fleet.ask(name, ReadLog("engine"), str)
+            log = self.fleet.read_log(name, "engine")
             raise ObservationLostError(f"the Docker engine of {name} has exited:\n{log}")
         node = self.hosts[name]
         assert isinstance(node, HostedNode)

@@ -41,6 +41,9 @@ class Multiplexer:
         self._send = send
         self._connect = connect
         self._received = bytearray()
+        self.has_capacity = asyncio.Event()
+        """While the owner keeps this cleared, the channels' sockets aren't read."""
+        self.has_capacity.set()
         self._last_channel = 0
         self._inboxes: dict[int, asyncio.Queue[bytes]] = {}
         self._tasks: dict[int, asyncio.Task[None]] = {}
@@ -103,6 +106,7 @@ class Multiplexer:
         with contextlib.suppress(OSError):
             while content := await loop.sock_recv(local, CHUNK_BYTES):
                 self._send_frame(channel, content)
+                await self.has_capacity.wait()
         self._send_frame(channel, b"")
 
     async def _relay_stream_to_socket(self, channel: int, local: socket.socket) -> None:
