@@ -167,9 +167,8 @@ def check(
     options = build_live_options(swarm, engine, on, allow_privileges=allow_privileges)
     reading = _read_live_scenario(file, settings)
     backend = _check_backend(reading.scenario, options)
-    problems = check_live_support(
-        reading, options, _make_image_lookup(options), lacks_ipvs=backend["lacks_ipvs"]
-    )
+    has_image = _make_image_lookup(reading.scenario, options)
+    problems = check_live_support(reading, options, has_image, lacks_ipvs=backend["lacks_ipvs"])
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_live_support_report(file, backend, problems, len(refused))
@@ -239,20 +238,23 @@ def _check_backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     }
 
 
-def _make_image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
+def _make_image_lookup(
+    scenario: Scenario, options: LiveOptions, folder: StateFolder | None = None
+) -> Callable[[str], bool] | None:
     """Return a function that checks if an image is available, or None if that can't be checked."""
+    from simswarm.live.session import plan_hosts
     from simswarm.swarm.base.errors import Unavailable
 
     if not options.has_hosts:
         return None
+    running = folder.load().hosts if folder is not None and folder.exists else None
     try:
         with needed_by("simswarm live"):
-            from simswarm.live.hosts.choice import find_machines
-            from simswarm.live.hosts.task_images import is_available
-        machines = find_machines(options.on)
+            from simswarm.live.hosts.image_sources import find_image
+        machines = (running or plan_hosts(scenario, options)).machines
     except (Unavailable, MissingExtra):
         return None
-    return functools.partial(is_available, machines)
+    return functools.cache(lambda name: find_image(machines, name) is not None)
 
 
 def build_live_options(
@@ -272,19 +274,11 @@ def build_live_options(
 
 
 def check_before_run(
-    file: str, settings: dict[str, Any], options: LiveOptions
+    file: str, settings: dict[str, Any], options: LiveOptions, folder: StateFolder | None = None
 ) -> tuple[Scenario, list[Problem]]:
-    """Load a scenario, and check that the live backend supports it and can get its images."""
-    return load_live_scenario(file, settings, options, _make_image_lookup(options))
+    """Load a scenario, and check that a live swarm can run it and can use its images.
 
-
-def load_live_scenario(
-    file: str,
-    settings: dict[str, Any],
-    options: LiveOptions,
-    has_image: Callable[[str], bool] | None,
-) -> tuple[Scenario, list[Problem]]:
-    """Load a scenario, and check that a live swarm can run it.
+    If a swarm is running in `folder`, the images are checked for its machines.
 
     Raises:
         ScenarioErrors: The scenario is invalid, or uses unsupported features.
@@ -293,6 +287,7 @@ def load_live_scenario(
     from simswarm.live.support import check_live_support
 
     reading = _read_live_scenario(file, settings)
+    has_image = _make_image_lookup(reading.scenario, options, folder)
     scenario, problems = reading.scenario, check_live_support(reading, options, has_image)
     if options.kind != "docker" or any(problem.is_error for problem in problems):
         return scenario, problems
@@ -599,10 +594,10 @@ def run(
     options = build_live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(
         keep=keep
     )
-    scenario, problems = load_live_scenario(file, settings, options, _make_image_lookup(options))
+    folder = _get_state_directory(name, dir)
+    scenario, problems = check_before_run(file, settings, options, folder)
     _exit_if_unsupported(problems)
     check_run_outputs(out, trace)
-    folder = _get_state_directory(name, dir)
     end = None if until is None else parse_duration_option(until, "--until")
     show.print_header(scenario, scenario.seed)
     again = [] if engine == "docker" else ["--engine", engine]
@@ -658,6 +653,7 @@ def _report_run(
     trace: Path | None,
 ) -> None:
     from simswarm.cli import show
+    from simswarm.live.containers import describe_real_images
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
     mark = finished_run.result["trace_digest"].removeprefix("sha256:")[:6]
@@ -672,6 +668,8 @@ def _report_run(
         finished_run.result["bundle"] = None
     show.print_run_story(finished_run.story_lines())
     show.print_checks(finished_run)
+    for image in describe_real_images(finished_run.result):
+        print_detail(f"  image {image}")
     for warning in finished_run.result["warnings"]:
         print_detail(f"  note  {warning}", style="yellow")
     again = show.format_run_command(*arguments, *options).replace(" ", " live ", 1)

@@ -18,6 +18,8 @@ from simswarm.live.containers import (
     resolve_local_image_name,
 )
 from simswarm.live.fault_support import Finding
+from simswarm.live.hosts.plan import UnusableImage
+from simswarm.live.specs import list_services
 from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
 from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.images import FACTS, ImageBehaviour, ImageChange, shorten_image_name
@@ -29,10 +31,20 @@ _ENGINE_KEYS = ("pull", "create", "start")
 _NEEDS_HOSTS = "use a Docker engine"
 
 
-def stub_images(scenario: Scenario, has_image: Callable[[str], bool]) -> list[str]:
-    """Return the scenario's images that would be replaced by the stub image in a live run."""
-    names = image_names(scenario, list_runnable_services(scenario))
-    return sorted(name for name in names if not has_image(resolve_local_image_name(name, scenario)))
+def look_up_images(
+    scenario: Scenario, has_image: Callable[[str], bool]
+) -> tuple[list[str], list[Finding]]:
+    """Return the images that the stub would replace, and an error for each unusable image."""
+    paths = {spec.task.container.image: path for path, spec in [*list_services(scenario)][::-1]}
+    replaced: list[str] = []
+    errors: list[Finding] = []
+    for name in image_names(scenario, list_runnable_services(scenario)):
+        try:
+            if not has_image(resolve_local_image_name(name, scenario)):
+                replaced.append(name)
+        except UnusableImage as error:
+            errors.append(("E405", paths.get(name, ("images", name)), error.problem, error.hint))
+    return sorted(replaced), errors
 
 
 def check_container_support(scenario: Scenario, replaced: list[str] | None) -> Iterator[Finding]:

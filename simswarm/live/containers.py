@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
+from simswarm.runner.results.result import Json
 from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import (
@@ -60,7 +61,8 @@ def prepare_services(
     """Load the images of additional services into the hosts of a running swarm.
 
     Call this before the services' tasks are created. Images and services that the hosts already
-    have keep their behavior. A host that is down gets real images from `TaskImages.catch_up`.
+    have keep their behavior, but a rebuilt image replaces its old copy. A host that is down gets
+    real images from `TaskImages.catch_up`.
 
     Raises:
         Unavailable: an engine fails, or the name of a new image has a digest.
@@ -87,11 +89,8 @@ def _load_images_into_hosts(
         if found := world.task_images.copy(local_name, say, skips_down_hosts=only_adds):
             real[name] = found
         copy, behaviour = found.copy if found else "", world.images.of(name)
-        images.append(
-            commands.Image(
-                name, behaviour, copy, planner.list_program_paths(name), planner.check(name)
-            )
-        )
+        programs, check = planner.list_program_paths(name), planner.check(name)
+        images.append(commands.Image(name, behaviour, copy, programs, check, local_name != name))
     command = commands.UseServices(tuple(planner.services(real)), only_adds)
     world.fleet.ask_all_hosts(lambda host: command, NoneType)
     world.task_images.use(commands.UseImages(tuple(images), only_adds))
@@ -130,6 +129,14 @@ def resolve_local_image_name(image: str, scenario: Scenario) -> str:
     """Return an image's name in the user's Docker Engine, applying the `x-live.images` mapping."""
     replacements = scenario.x_live.images
     return replacements.get(find_matching_image_name(image, replacements), image)
+
+
+def describe_real_images(result: Json) -> list[str]:
+    """Return the name, short ID and source of each of the user's images in a live run's result."""
+    return [
+        f"{name} is {image['id'].rpartition(':')[2][:12]} from {image['source']}"
+        for name, image in result["live"].get("images", {}).items()
+    ]
 
 
 def list_container_specs(service: KnownService) -> list[ContainerSpec]:
@@ -254,7 +261,7 @@ class StubPlanner:
                 ]
                 ports = [
                     *self._list_expected_ports(callee),
-                    *(port for image in images for port in image.ports),
+                    *(port for image in images for port in image.source.ports),
                 ]
                 port = ports[0] if images and ports else CALL_PORT
                 yield name, Callee(callee.name, port, bool(images))

@@ -271,6 +271,10 @@ class RealTimeRunner(ScenarioRunner):
             "engine": record.engine,
             "kind": record.kind,
             "stub_images": self._live.stub_images,
+            "images": {
+                name: {"id": image.id, "source": image.machine.name}
+                for name, image in self._live.real_images.items()
+            },
             "engine_version": record.engine_version or None,
         }
         if (fleet := self._live.fleet) is not None:

@@ -27,7 +27,7 @@ from simswarm.live.bind_mounts import list_bind_sources
 from simswarm.live.container_support import (
     check_container_support,
     check_in_memory_container_support,
-    stub_images,
+    look_up_images,
 )
 from simswarm.live.docker_swarm.ipvs import check_without_ipvs
 from simswarm.live.docker_swarm.limits import check_docker_swarm_support
@@ -76,7 +76,8 @@ def check_live_support(
     Args:
         reading: The scenario with its positions in the file.
         options: The kind of swarm that would run it.
-        has_image: Returns True if the engine has an image. If None, images aren't checked.
+        has_image: Returns True if an engine has an image, and raises `UnusableImage` if the
+            machines can't use it. If None, images aren't checked.
         lacks_ipvs: True if the kernel of a machine is known to have no IPVS.
     """
     found = [
@@ -89,7 +90,10 @@ def check_live_support(
     if options.has_hosts and not options.allow_privileges:
         found += _check_privileges(reading.scenario)
     found += _check_traffic(reading.scenario, has_engine=options.has_hosts)
-    replaced = None if has_image is None else stub_images(reading.scenario, has_image)
+    replaced = None
+    if has_image is not None:
+        replaced, unusable = look_up_images(reading.scenario, has_image)
+        found += unusable
     found += _check_containers(reading.scenario, options, replaced)
     problem = reading.document.problem
     return sort_problems(

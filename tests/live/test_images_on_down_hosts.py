@@ -1,7 +1,7 @@
 """A host that is down doesn't block a new image, and gets the image after its next boot."""
 
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 from simswarm.live.hosts import task_images
 from simswarm.worlds.live.guest.commands import Image, UseImages
@@ -14,11 +14,9 @@ def test_a_host_gets_and_tags_an_image_only_after_it_has_booted(monkeypatch):
     def ask_all_hosts(command, result_type):
         tagged.update((host, image.name) for host in ("m1", "w1") for image in command(host).images)
 
-    def connect(machines):
-        found = {"Id": "sha256:ab", "Size": 1, "Config": {}}
-        yield Mock(inspect_image=lambda name: found)
-
-    monkeypatch.setattr(task_images, "_connect_to_engines", connect)
+    source = Mock(id="sha256:ab", size=1)
+    monkeypatch.setattr(task_images, "find_image", lambda machines, name: source)
+    monkeypatch.setattr(task_images, "connect_to_engine", MagicMock())
     monkeypatch.setattr(task_images, "_is_engine_up", up.__contains__)
     monkeypatch.setattr(task_images, "_has_image_copy", lambda host, tag: host in loaded)
     monkeypatch.setattr(task_images, "_load_image_archive", lambda hosts, *_: loaded.extend(hosts))

@@ -65,6 +65,7 @@ def test_a_run_probes_for_ipvs_and_warns_only_if_it_needs_it(
     monkeypatch.setattr(live, "_check_backend", probe)
     file = tmp_path / "scenario.yaml"
     file.write_text(STACK + text)
-    _, problems = live.load_live_scenario(str(file), {}, LiveOptions(swarm), None)
+    monkeypatch.setattr(live, "_make_image_lookup", lambda *_: None)
+    _, problems = live.check_before_run(str(file), {}, LiveOptions(swarm))
     assert any("IPVS" in problem.message for problem in problems) == is_affected
     assert probe.called == is_affected

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import nullcontext
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -73,7 +73,7 @@ def test_the_stub_image_gets_the_behavior_that_its_services_expect():
     ]
     parts = {
         service.name: service.application
-        for service in cast.services({"db": RealImage("x", (5432,))})
+        for service in cast.services({"db": RealImage("x", Mock(ports=(5432,)))})
     }
     assert (parts["web"].ports, parts["api"].ports) == ([80, 8080], [80, 3000, 9000])
     assert [call.names for call in parts["web"].calls] == [("api",), ("db",)]

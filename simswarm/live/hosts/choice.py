@@ -48,7 +48,7 @@ def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
                 f"--on: {found[identity].name} and {record.name} are the same engine; "
                 f"list each machine only once"
             )
-        found[identity] = replace(record, engine_id=info["ID"])
+        found[identity] = replace(record, engine_id=info["ID"], architecture=info["Architecture"])
     return tuple(found.values())
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.versions import OLDEST, Version, version
@@ -28,6 +29,14 @@ def describe_version_mismatch(asked: str, running: str) -> str:
     return f"cluster.engine is {asked}, but the hosts run Debian's Docker Engine {running}"
 
 
+class UnusableImage(Unavailable):
+    """An image exists, but the machines of a swarm can't use it."""
+
+    def __init__(self, problem: str, hint: str) -> None:
+        super().__init__(f"{problem}: {hint}")
+        self.problem, self.hint = problem, hint
+
+
 class MachineRecord(Value, frozen=True, array_like=False):
     """The connection details of a machine that runs host containers."""
 
@@ -38,6 +47,8 @@ class MachineRecord(Value, frozen=True, array_like=False):
     engine_id: str = ""
     address: str = ""
     """The IPv4 address at which other machines reach its hosts; unused with one machine."""
+    architecture: str = ""
+    """The output of `uname -m`, such as `x86_64`; empty if unknown."""
 
     @property
     def name(self) -> str:

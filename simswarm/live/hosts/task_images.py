@@ -1,7 +1,7 @@
 """Load task images into the hosts: a copy of the user's image if it exists, otherwise a stub.
 
-Nothing is pulled. All hosts get an image from the same engine: the first machine that has it, or
-the local engine. Images are tagged inside a host by `guest/images.py`.
+Nothing is pulled. All hosts get an image from the same engine, which `image_sources.py` chooses.
+Images are tagged inside a host by `guest/images.py`.
 """
 
 from __future__ import annotations
@@ -10,20 +10,15 @@ import contextlib
 import http.client
 import itertools
 import re
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from types import NoneType
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from docker import errors
-
-from simswarm.live.hosts.choice import CONNECT_SECONDS, parse_machine_entry
 from simswarm.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.live.hosts.host import Host
-from simswarm.live.hosts.machine import Machine
-from simswarm.live.hosts.plan import MachineRecord
+from simswarm.live.hosts.image_sources import SourceImage, connect_to_engine, find_image
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.docker import connect, has_image, translate_engine_errors
 from simswarm.worlds.live.guest import commands
 from simswarm.worlds.sim.machine.images import Images
 
@@ -38,8 +33,7 @@ class RealImage(NamedTuple):
 
     copy: str
     """The name of the image's copy on the hosts."""
-    ports: tuple[int, ...]
-    """The TCP ports that it exposes."""
+    source: SourceImage
 
 
 class TaskImages:
@@ -48,6 +42,8 @@ class TaskImages:
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
         self._images: dict[str, commands.Image] = {}
+        self._copied: dict[str, SourceImage] = {}
+        """The origin of each copy, by the name of the copy."""
         self._skipped: dict[str, set[Host]] = {}
         """The hosts that were down when an image was copied, by the name of the copy."""
 
@@ -55,6 +51,12 @@ class TaskImages:
     def stub_images(self) -> list[str]:
         """The names of the images that the stub replaces."""
         return sorted(name for name, image in self._images.items() if not image.copy)
+
+    @property
+    def real_images(self) -> dict[str, SourceImage]:
+        """The user's images that the hosts run, by their names in the scenario."""
+        images = sorted(self._images.items())
+        return {name: self._copied[image.copy] for name, image in images if image.copy}
 
     def copy(
         self, name: str, say: Callable[[str], None], *, skips_down_hosts: bool = False
@@ -65,29 +67,27 @@ class TaskImages:
         is down get the image from a later call of `catch_up`.
 
         Raises:
-            Unavailable: an engine fails.
+            Unavailable: an engine fails, or the machines can't use the image.
         """
-        with (
-            translate_engine_errors(),
-            contextlib.closing(_connect_to_engines(self._fleet.plan.machines)) as engines,
-        ):
-            for client in engines:
-                try:
-                    found = client.inspect_image(name)
-                except errors.APIError:
-                    continue
-                tag = found["Id"].rpartition(":")[2]
-                copy, hosts = f"{REPOSITORY}:{tag}", set(self._fleet.hosts.values())
-                if skips_down_hosts:
-                    self._skipped[copy] = {host for host in hosts if not _is_engine_up(host)}
-                    hosts -= self._skipped[copy]
-                if lacking := [host for host in hosts if not _has_image_copy(host, tag)]:
-                    say(f"copying {name} ({found['Size'] / 1e6:.0f} MB) into the hosts")
-                    _load_image_archive(lacking, client.get_image(found["Id"]), tag)
-                exposed = [port.split("/") for port in found["Config"].get("ExposedPorts") or ()]
-                ports = tuple(int(number) for number, protocol in exposed if protocol == "tcp")
-                return RealImage(copy, ports)
-        return None
+        source = find_image(self._fleet.plan.machines, name)
+        if source is None:
+            return None
+        return self._copy_from(source, name, say, skips_down_hosts=skips_down_hosts)
+
+    def _copy_from(
+        self, source: SourceImage, name: str, say: Callable[[str], None], *, skips_down_hosts: bool
+    ) -> RealImage:
+        tag = source.id.rpartition(":")[2]
+        copy, hosts = f"{REPOSITORY}:{tag}", set(self._fleet.hosts.values())
+        self._copied[copy] = source
+        if skips_down_hosts:
+            self._skipped[copy] = {host for host in hosts if not _is_engine_up(host)}
+            hosts -= self._skipped[copy]
+        if lacking := [host for host in hosts if not _has_image_copy(host, tag)]:
+            say(f"copying {name} ({source.describe()}, {source.size / 1e6:.0f} MB) into the hosts")
+            with connect_to_engine(source.machine) as client:
+                _load_image_archive(lacking, client.get_image(source.id), tag)
+        return RealImage(copy, source)
 
     def catch_up(self, say: Callable[[str], None]) -> None:
         """Copy images to the hosts that `copy` skipped, if their engines are up by now.
@@ -98,8 +98,9 @@ class TaskImages:
         for copy, hosts in self._skipped.items():
             if any(map(_is_engine_up, hosts)):
                 hosts.clear()
-                if self.copy(copy.rpartition(":")[2], say, skips_down_hosts=True):
-                    images = tuple(image for image in self._images.values() if image.copy == copy)
+                images = tuple(image for image in self._images.values() if image.copy == copy)
+                if images:  # Otherwise a newer build has replaced it.
+                    self._copy_from(self._copied[copy], images[0].name, say, skips_down_hosts=True)
                     self.use(commands.UseImages(images, only_adds=True))
 
     def use(self, command: commands.UseImages) -> None:
@@ -117,7 +118,7 @@ class TaskImages:
 
         self._fleet.ask_all_hosts(build_command, NoneType)
         for image in command.images:
-            if not (command.only_adds and image.name in self._images):
+            if image.copy or not (command.only_adds and image.name in self._images):
                 self._images[image.name] = image
 
     def follow(self, behaviours: Images) -> None:
@@ -127,31 +128,6 @@ class TaskImages:
                 self._images[name] = replace(image, behaviour=behaviours.of(name))
                 for host in self._fleet.hosts:
                     self._fleet.tell(host, commands.UseImages((self._images[name],)))
-
-
-def is_available(machines: Sequence[MachineRecord], name: str) -> bool:
-    """Return True if an image exists on an engine from which it can be copied to the hosts.
-
-    Raises:
-        Unavailable: a machine doesn't respond.
-    """
-    with translate_engine_errors(), contextlib.closing(_connect_to_engines(machines)) as engines:
-        return any(has_image(client, name) for client in engines)
-
-
-def _connect_to_engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
-    """Connect to each machine's engine in turn, and then to the local one if there is one."""
-    for record in machines:
-        with Machine(record) as machine:
-            yield machine.client
-    if all(record.context for record in machines):
-        with (
-            contextlib.suppress(Unavailable),
-            contextlib.closing(
-                connect(dict(parse_machine_entry("").variables), CONNECT_SECONDS)
-            ) as local,
-        ):
-            yield local
 
 
 @contextlib.contextmanager

@@ -58,6 +58,7 @@ from simswarm.worlds.sim.recorder import Recorder, RecordSink
 
 if TYPE_CHECKING:
     from simswarm.live.hosts.fleet import Fleet
+    from simswarm.live.hosts.image_sources import SourceImage
     from simswarm.live.hosts.task_images import TaskImages
 
 T = TypeVar("T")
@@ -272,6 +273,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def stub_images(self) -> list[str]:
         """The images that the stub replaces."""
         return [] if self.task_images is None else self.task_images.stub_images
+
+    @property
+    def real_images(self) -> dict[str, SourceImage]:
+        """The user's images that the hosts run, by their names in the scenario."""
+        return {} if self.task_images is None else self.task_images.real_images
 
     def sync_disks(self) -> None:
         """Make everything that the hosts have written so far survive a power loss.

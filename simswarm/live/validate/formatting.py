@@ -132,6 +132,8 @@ def _format_run_conditions(validation: Validation) -> Iterator[str]:
         )
     versions = " and ".join(validation.engine_versions) or "of an unknown version"
     yield f"engine     Docker Engine {versions}"
+    for image in dict.fromkeys(image for run in validation.runs for image in run.real_images):
+        yield f"image      {image}"
     yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"
     if len(validation.samples) < MIN_SEEDS:
         yield f"timers     weren't compared, nor were other facts: that needs {MIN_SEEDS} seeds"

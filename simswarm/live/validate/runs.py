@@ -10,6 +10,7 @@ from typing import Literal
 
 from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
+from simswarm.live.containers import describe_real_images
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
 from simswarm.runner.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
@@ -68,6 +69,8 @@ class RealRun:
     """The faults of the machine, each with the time at which it first occurred."""
     stub_images: frozenset[str] = frozenset()
     """The images that the stub replaced."""
+    real_images: tuple[str, ...] = ()
+    """The name, ID and source of each of the user's images."""
     deviations: tuple[str, ...] = ()
     """Warnings about the parts of the scenario that this kind of swarm didn't reproduce."""
     round_trips: tuple[float, ...] = field(default=(), repr=False)
@@ -126,6 +129,7 @@ def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
         lost=str(result["live"].get("undecided") or ""),
         faults=tuple((fault.seconds, str(fault.get("text"))) for fault in faults),
         stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
+        real_images=tuple(describe_real_images(result)),
         deviations=_list_scenario_deviations(bundle),
         round_trips=tuple(float(seconds) for trip in trips for seconds in trip.get("seconds")),
         lost_trips=sum(int(trip.get("lost")) for trip in trips),

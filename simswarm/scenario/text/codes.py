@@ -173,6 +173,8 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "E404": "Added capabilities, sysctls, some ulimits, bind mounts and a volume's driver_opts "
     "give a container privileged access to its host. Pass --allow-privileges only for a file that "
     "you trust.",
+    "E405": "Every host runs the same image: the local engine's, or else the one on which other "
+    "machines agree. It must be built for the architecture of every machine.",
     "W401": "In a live run, this behaves differently than in a simulation, or has no effect.",
     "W402": "This setting is not applied to live containers.",
     "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "

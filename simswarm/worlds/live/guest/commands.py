@@ -231,6 +231,8 @@ class Image(Value, frozen=True):
 
     With `if written`, it has one only if the image's behaviour sets `healthy`.
     """
+    is_mapped: bool = False
+    """True if `x-live.images` has put another of the user's images in the place of `name`."""
 
 
 class UseImages(Value, frozen=True, tag="images"):
@@ -238,7 +240,7 @@ class UseImages(Value, frozen=True, tag="images"):
 
     images: tuple[Image, ...]
     only_adds: bool = False
-    """If True, images that the host already has are only extended with new programs."""
+    """If True, images that the host already has only get new programs and a newer copy."""
 
 
 class Service(Value, frozen=True):

@@ -77,7 +77,9 @@ class Images:
         before = dict(self._images)
         for image in command.images:
             if command.only_adds and (known := self.find(image.name)):
-                image = replace(known, programs=tuple(sorted({*known.programs, *image.programs})))
+                programs = tuple(sorted({*known.programs, *image.programs}))
+                copy = image.copy if image.copy and not known.is_mapped else known.copy
+                image = replace(known, programs=programs, copy=copy)
             self._images[normalize_image_reference(image.name)] = image
         try:
             await self._update_engine_if_running()
