@@ -50,6 +50,7 @@ from simswarm.runner.verdict.assumptions import find_image_entries, format_image
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Cluster, Scenario
+from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
@@ -244,6 +245,9 @@ class RealTimeRunner(ScenarioRunner):
 
     def _desynchronise_timers(self) -> None:
         """Skip adding timer jitter, because real timers never start at exactly the same time."""
+
+    def _list_real_images(self) -> list[str]:
+        return [shorten_image_name(name) for name in self._live.real_images]
 
     def assumptions(self) -> list[Assumption]:
         """Return the assumptions about the cluster, and those that stub containers emulate."""

@@ -611,7 +611,12 @@ class ScenarioRunner:
             has_begun=not self.begin_failure,
             end=self._timeline_end,
             unsettled_gossip=self._unsettled_gossip,
+            real_images=self._list_real_images(),
         )
+
+    def _list_real_images(self) -> list[str]:
+        """Return the short names of the images whose own programs run; a simulation has none."""
+        return []
 
     def get_usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""

@@ -161,7 +161,7 @@ def test_a_run_names_its_real_image_and_trusts_its_health_check(
 ):
     monkeypatch.chdir(tmp_path)
     name = images["web"]
-    checks = {"plain": "exit 0"}
+    checks = {"plain": "exit 0", "masked": "curl localhost || exit 0"}
     services = {
         service: {
             "image": name,

@@ -8,6 +8,8 @@ import pytest
 
 import simswarm
 from simswarm.runner.runner import play
+from simswarm.runner.verdict.contradictions import find_doubtful_assumptions
+from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
 from simswarm.swarm.base.time import SECOND
@@ -123,3 +125,13 @@ def test_a_missing_port_label_is_undecided_if_traefiks_settings_are_unknown(
     run = play(load(data))
     assert run.verdict == verdict
     assert all("no port label" in premise.message for premise in run.unmet_premises)
+
+
+def test_nothing_is_assumed_about_the_settings_of_a_real_traefik():
+    volumes = ["/t.yml:/etc/traefik/traefik.yml"]
+    data = build({"volumes": volumes}, portless_app(NAMED), applications={})
+    scenario = load(data)
+    arguments = scenario, infer_applications(scenario), ["traefik", "app"]
+    assert list(find_doubtful_assumptions(*arguments, []))
+    image = data["stack"]["services"]["traefik"]["image"]
+    assert not list(find_doubtful_assumptions(*arguments, [image]))

@@ -26,11 +26,11 @@ def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:
         message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
         yield UnmetPremise("gossip", "gossip", f"{message}: {run.unsettled_gossip}")
     if scenario.expect:  # The invariants hold under any assumption.
-        reached = run.usage.reached
-        yield from contradictions.find_doubtful_assumptions(scenario, simulation.inferred, reached)
+        inferred, reached, real = simulation.inferred, run.usage.reached, run.real_images
+        yield from contradictions.find_doubtful_assumptions(scenario, inferred, reached, real)
         yield from contradictions.find_foreign_constraints(scenario, view)
         yield from contradictions.find_nodes_without_address(view)
-        yield from contradictions.find_contradicted_checks(scenario, view)
+        yield from contradictions.find_contradicted_checks(scenario, view, real)
 
 
 def _report_unmet_premises(run: RunFacts) -> Iterator[Remark]:

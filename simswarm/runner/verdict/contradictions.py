@@ -21,6 +21,7 @@ from simswarm.scenario.inference import InferenceResult, infer_applications
 from simswarm.scenario.loading.traefik import describe_unknown_endpoint
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Resolve
+from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.polling import Poller
 from simswarm.scenario.proxies import find_routing_label
 from simswarm.scenario.traefik.backends import PORT_LABEL_HINT
@@ -28,7 +29,10 @@ from simswarm.swarm.base.values import replace
 
 
 def find_doubtful_assumptions(
-    scenario: Scenario, inferred: InferenceResult, reached: Collection[str]
+    scenario: Scenario,
+    inferred: InferenceResult,
+    reached: Collection[str],
+    real_images: Collection[str],
 ) -> Iterator[UnmetPremise]:
     """Yield an `UnmetPremise` for each assumption that the scenario contradicts.
 
@@ -36,12 +40,16 @@ def find_doubtful_assumptions(
         scenario: The scenario.
         inferred: The applications and flows that the run has used.
         reached: The services that a request was sent to.
+        real_images: The short names of the images whose own programs ran, which are exempt.
     """
     if hidden := _describe_hidden_inference(scenario, inferred, reached):
         yield UnmetPremise("x-inference-limit", "assumption", hidden)
     for name in inferred.applications if scenario.traffic else ():
         poller = inferred.find_poller(name) if name in inferred.services.by_name else None
-        if poller is None:
+        if poller is None or all(
+            shorten_image_name(spec.task.container.image) in real_images
+            for spec in poller.service.versions
+        ):
             continue
         doubt = describe_unknown_endpoint(poller, inferred.services, scenario)
         if doubt := doubt or _describe_missing_port(poller, inferred, reached):
@@ -96,14 +104,20 @@ def find_nodes_without_address(view: ClusterView) -> Iterator[UnmetPremise]:
         yield UnmetPremise(f"network '{network}'", "assumption", message)
 
 
-def find_contradicted_checks(scenario: Scenario, view: ClusterView) -> Iterator[UnmetPremise]:
-    """Yield an `UnmetPremise` for each service whose health has contradicted its check."""
+def find_contradicted_checks(
+    scenario: Scenario, view: ClusterView, real_images: Collection[str]
+) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each service whose health has contradicted its check.
+
+    The checks of `real_images` (short names) were executed, so their results stand.
+    """
     if not any(map(depends_on_tasks, scenario.expect)):
         return
     checks = {
         check.service: check
         for check in view.health_checks.list_contradicted(view.now)
         if not is_interpreted(check, scenario)
+        and shorten_image_name(check.image) not in real_images
     }
     for service, check in checks.items():
         # The command isn't quoted, because it may contain a password.
@@ -135,7 +149,7 @@ def _describe_hidden_inference(
 ) -> str | None:
     """Describe the inferred settings that `x-inference-limit` has kept from a run, if any matter.
 
-    The arguments are those of `find_doubtful_assumptions`.
+    The arguments are described in `find_doubtful_assumptions`.
     """
     limit = scenario.x_inference_limit
     if limit is None or limit >= len(scenario.events):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from simswarm.runner.simulation import Simulation
@@ -29,3 +29,5 @@ class RunFacts:
     """The end of the scenario, before any wait for requests; None until the run has ended."""
     unsettled_gossip: str | None
     """The state that gossip still lacked when the scenario began; None if it had settled."""
+    real_images: Collection[str]
+    """The short names of the images whose own programs ran; the model's assumptions don't apply."""
