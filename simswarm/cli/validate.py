@@ -116,7 +116,7 @@ def validate(
     swarm mode, and compares the results.
 
     Exit codes: 0 all results that could be evaluated were predicted, 1 a result wasn't predicted, 3
-    nothing could be evaluated, 6 the real runs were refused.
+    nothing could be evaluated or a run didn't go as written, 6 the real runs were refused.
 
     Example:
         simswarm validate scenario.yaml --runs 3

@@ -54,8 +54,9 @@ def find_differences(samples: Sequence[Sample], runs: Sequence[RealRun]) -> list
         own = [run for run in runs if run.column == column and not run.lost]
         if own and samples:
             found += _compare_invariants(column, samples, own)
-        if own and len(samples) >= MIN_SEEDS:
-            found += _compare_facts(column, samples, own)
+        comparable = [run for run in own if not run.sample.unmet_premise]
+        if comparable and len(samples) >= MIN_SEEDS:
+            found += _compare_facts(column, samples, comparable)
     ranks = get_args(Kind)
     return sorted(
         dict.fromkeys(found),

@@ -35,6 +35,9 @@ def format_validation_report(validation: Validation, *, everything: bool) -> Ite
         yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{text}"
     if len(shown) < len(facts):
         yield f"  and {len(facts) - len(shown)} more (-v lists them)"
+    if validation.unmet_premises:
+        yield from ("", "unmet premises")
+        yield from (f"  {premise}" for premise in validation.unmet_premises)
     if validation.reasons:
         yield from ("", "likely reasons")
         yield from (f"  - {reason}" for reason in validation.reasons)
@@ -52,6 +55,8 @@ def format_verdict(validation: Validation) -> str:
         counts += f"; {plural(deciding, 'fact')} not predicted"
     if doubtful := sum(bool(fact.doubt) for fact in validation.differences):
         counts += f"; {plural(doubtful, 'timer')} missed, but not evaluated"
+    if validation.unmet_premises:
+        counts = f"parts of the scenario didn't go as written ({counts})"
     if validation.other_settings:
         counts = f"a real run had a different scenario ({counts})"
     word = {True: "PREDICTED", False: "NOT PREDICTED", None: "UNDECIDED"}[validation.predicted]

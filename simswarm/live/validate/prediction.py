@@ -5,9 +5,9 @@ range of the simulated values, plus a tolerance. Otherwise it is a miss.
 
 Invariants:
     I1. An undecided outcome or a lost run is neither predicted nor missed.
-    I2. A miss is inconclusive with fewer than `MIN_SEEDS` seeds, or after a fault of the machine,
-        unless the run was faster than all seeds. If no other run is predicted, the result is
-        doubtful.
+    I2. A miss is inconclusive with fewer than `MIN_SEEDS` seeds, in a run with an unmet premise,
+        or after a fault of the machine, unless the run was faster than all seeds. If no other run
+        is predicted, the result is doubtful.
     I3. One conclusive miss makes an expectation not predicted. It is predicted only if every column
         that ran has a predicted run.
 """
@@ -282,6 +282,9 @@ def _compare_real_runs_to_simulation(
             doubts.append(outcome.message or "undecided")
         elif not (miss := _describe_miss(outcome, decided, measure)):
             hits.append(outcome)
+        elif unmet := run.sample.unmet_premise:
+            is_doubtful = True
+            doubts.append(f"{miss}, but the run didn't go as written ({unmet})")
         elif fault and not _is_below_simulated_range(outcome, decided, measure):
             is_doubtful = True
             doubts.append(f"{miss}, but a machine fault affected the run ({fault})")

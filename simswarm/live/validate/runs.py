@@ -52,6 +52,8 @@ class Sample:
     spans: tuple[Span, ...]
     abandoned: frozenset[str] = frozenset()
     """The services that lacked a replica at the end, which Swarm wasn't going to replace."""
+    unmet_premise: str = ""
+    """The first part of the scenario that didn't go as written; empty if all did."""
 
 
 @dataclass(frozen=True)
@@ -148,9 +150,10 @@ def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sa
         str(expectation["name"]): _parse_outcome(expectation)
         for expectation in result["expectations"]
     }
-    if unmet := result.get("unmet_premises"):
+    premises = result.get("unmet_premises", ())
+    if unmet := next((f"{premise['name']}: {premise['message']}" for premise in premises), ""):
         # Two runs that pass without the scenario's faults confirm nothing about those faults.
-        undecided = Outcome("undecided", None, f"{unmet[0]['name']}: {unmet[0]['message']}")
+        undecided = Outcome("undecided", None, unmet)
         outcomes = {
             name: undecided if outcome.verdict == "pass" else outcome
             for name, outcome in outcomes.items()
@@ -160,7 +163,7 @@ def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sa
         for invariant in result["invariants"]
         if invariant["violations"]
     }
-    return Sample(outcomes, broken, history, spans, find_abandoned_services(result))
+    return Sample(outcomes, broken, history, spans, find_abandoned_services(result), unmet)
 
 
 def find_abandoned_services(result: Json) -> frozenset[str]:

@@ -41,12 +41,16 @@ class Validation:
         """True if the simulation predicted the real runs, False if not, None if inconclusive.
 
         Any misprediction makes it False. True requires at least one correctly predicted
-        expectation, matching settings and no doubtful results.
+        expectation, matching settings, no unmet premise and no doubtful results.
         """
         found = [expectation.predicted for expectation in self.expectations]
         if False in found or any(fact.decides for fact in self.differences):
             return False
-        if self.other_settings or any(fact.doubt for fact in self.differences):
+        if (
+            self.other_settings
+            or self.unmet_premises
+            or any(fact.doubt for fact in self.differences)
+        ):
             return None
         cells = (cell for expectation in self.expectations for cell in expectation.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None
@@ -55,6 +59,14 @@ class Validation:
     def other_settings(self) -> list[str]:
         """The settings that differed in the real runs; any difference invalidates a match."""
         return [setting for run in self.runs for setting in run.other_settings]
+
+    @property
+    def unmet_premises(self) -> list[str]:
+        """The first unmet premise of each real run, and of the simulation if every seed has one."""
+        found = [(run.path, run.sample.unmet_premise) for run in self.runs]
+        if self.samples and all(sample.unmet_premise for sample in self.samples):
+            found.append(("simulated", self.samples[0].unmet_premise))
+        return [f"{source}: {premise}" for source, premise in found if premise]
 
     @property
     def engine_versions(self) -> list[str]:
@@ -85,6 +97,7 @@ class Validation:
             "stub_images": self.stub_images,
             "facts": [asdict(fact) for fact in self.differences],
             "other_settings": self.other_settings,
+            "unmet_premises": self.unmet_premises,
             "reasons": list(self.reasons),
             "score": {name: asdict(score) for name, score in scored.items()},
         }

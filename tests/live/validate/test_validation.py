@@ -273,6 +273,7 @@ def real_bundle(tmp_path_factory) -> Bundle:
         ("until", "90s", True),
         (f"{OF_IMAGE}.pull", "missing", True),
         (f"{OF_IMAGE}.listen", "9s", True),
+        (f"{OF_IMAGE}.sigterm", "ignore", True),
         (f"{OF_IMAGE}.start", "1s..2s", False),
         ("cluster.network.latency", {"p50": "90us", "p99": "5ms"}, False),
         ("name", "renamed", False),
@@ -359,3 +360,44 @@ def test_the_suggested_command_calibrates_into_a_new_file(here, real_bundle, cap
     assert run([*shlex.split(suggestion), *FEW]) == 0
     assert capsys.readouterr().out.endswith("simswarm validate measured-2.yaml\n")
     assert load_scenario("measured-2.yaml").image(IMAGE).pull == Fixed(0)
+
+
+def with_unmet_premise(real):
+    real.result["unmet_premises"] = [
+        {"name": "event 'x'", "cause": "command", "message": "it failed"}
+    ]
+    return real
+
+
+@pytest.mark.slow
+def test_a_run_with_an_unmet_premise_confirms_nothing(here, capsys):
+    text = SCENARIO + "  - {name: never, at_end: time < 0}\n"
+    (here / "crash.yaml").write_text(text)
+    posing(text=text).save("met.swrun")
+    with_unmet_premise(posing(text=text)).save("unmet.swrun")
+    assert answer(capsys, 0, "--bundle", "met.swrun")["predicted"]
+    assert answer(capsys, 3, "--bundle", "unmet.swrun")["predicted"] is None
+    both = ["--bundle", "met.swrun", "--bundle", "unmet.swrun"]
+    assert run(["validate", "crash.yaml", *both, *FEW]) == 3
+    assert "unmet.swrun: event 'x': it failed" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_an_unmet_premise_is_not_blamed_on_the_model(here):
+    real = saved(
+        with_unmet_premise(posing(settings={"cluster.dispatcher_heartbeat": "40s"})),
+        here / "a.swrun",
+    )
+    assert real.sample.outcomes["noticed"].verdict == "fail"
+    assert validated([real]).predicted is None
+
+
+@pytest.mark.slow
+def test_a_simulation_that_never_meets_its_premises_predicts_nothing(here):
+    text = LOOSE.replace("time > 1", "time < 0")
+    real = saved(posing(text=text), here / "a.swrun")
+    events = [{"id": "crash", "at": "1s", "crash": "w2"}, {"when": "time < 0", "crash": "w1"}]
+    scenario = load_scenario(text, {"events": events})
+    samples = simulate_in_process(format_locked_scenario(scenario), [1])
+    found = evaluate(scenario, samples, [real])
+    assert (found.expectations[0].predicted, found.predicted) == (True, None)
