@@ -36,10 +36,13 @@ class ScenarioChanges(NamedTuple):
     """Changed timing estimates, which `calibrate` measures and which don't affect a real run."""
 
 
-def compare_scenarios(bundle: Bundle, scenario: Scenario) -> ScenarioChanges:
+def compare_scenarios(
+    bundle: Bundle, scenario: Scenario, *, has_measured_loss: bool = False
+) -> ScenarioChanges:
     """Compare the scenario saved in a run's bundle with another scenario.
 
-    Random targets are first resolved to the nodes that the saved run chose.
+    Random targets are first resolved to the nodes that the saved run chose. If
+    `has_measured_loss` is True, the scenario's packet loss is the one that the real runs measured.
     """
     executed, live = load_locked(bundle.lock), bundle.result.get("live", {})
     executed = expand(executed, executed.seed)
@@ -60,7 +63,7 @@ def compare_scenarios(bundle: Bundle, scenario: Scenario) -> ScenarioChanges:
     ):
         (
             changes.estimates
-            if _is_timing_estimate_change(change, stub_images)
+            if _is_timing_estimate_change(change, stub_images, has_measured_loss=has_measured_loss)
             else changes.settings
         ).append(change)
     return changes
@@ -93,12 +96,18 @@ def _dump_comparable_settings(scenario: Scenario, images: Collection[str]) -> Js
     return {key: value for key, value in data.items() if key not in _IGNORED_KEYS}
 
 
-def _is_timing_estimate_change(change: ChangedValue, stub_images: Collection[str]) -> bool:
+def _is_timing_estimate_change(
+    change: ChangedValue, stub_images: Collection[str], *, has_measured_loss: bool
+) -> bool:
     match change.path:
         case ("images", _, "pull" | "create" | "start", *_):
             return _has_duration_values(change)
         case ("images", image, "listen" | "healthy" | "stop", *_):
             return _has_duration_values(change) and shorten_image_name(image) not in stub_images
+        case ("images", image, "sigterm"):
+            return shorten_image_name(image) not in stub_images
+        case ("cluster", "network", "loss"):
+            return change.old is None and has_measured_loss
         case ("cluster", "node", "boot") | ("cluster", "network", "latency"):
             return change.old is None  # A real run reproduces an explicitly configured time.
     return False

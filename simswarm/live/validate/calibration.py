@@ -261,11 +261,18 @@ def _calibrate_network(scenario: Scenario, runs: Sequence[RealRun]) -> Iterator[
         "cluster.network.latency", _to_scenario_syntax(link.latency), latency, len(trips), remark
     )
     sent = len(trips) + sum(run.lost_trips for run in runs)
-    loss = round(WHOLE * (1 - (len(trips) / sent) ** 0.5))  # a round trip has two messages
-    if loss != link.loss:
+    if (loss := measure_loss(runs)) != link.loss:
         yield Change(
             "cluster.network.loss", format_percentage(link.loss), format_percentage(loss), sent
         )
+
+
+def measure_loss(runs: Sequence[RealRun]) -> int:
+    """Return the share of lost packets between hosts, as a fraction of `WHOLE`."""
+    returned = sum(len(run.round_trips) for run in runs)
+    sent = returned + sum(run.lost_trips for run in runs)
+    # A round trip has two messages.
+    return round(WHOLE * (1 - (returned / sent) ** 0.5)) if sent else 0
 
 
 def _fit_distribution(seconds: Sequence[float], unit: Duration = MILLISECOND) -> Any:

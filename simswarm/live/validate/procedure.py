@@ -23,6 +23,7 @@ from simswarm.files.userfiles import OptionalOutput
 from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.validate.calibration import measure_loss
 from simswarm.live.validate.runs import (
     REAL_COLUMNS,
     RealColumn,
@@ -44,6 +45,7 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import format_changes
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, play
+from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
@@ -101,15 +103,23 @@ class Validator:
                 than the scenario. If `calibrates` is True, stack and cluster must be equal too.
         """
         unique = {bundle.path.resolve(): bundle for bundle in bundles}.values()
-        saved = [self._read_saved_run(bundle, calibrates=calibrates) for bundle in unique]
+        runs = [read_real_run(bundle) for bundle in unique]
+        loss = measure_loss([run for run in runs if run.column in columns and not run.lost])
+        saved = [
+            self._compare_saved_run(bundle, run, loss, calibrates=calibrates)
+            for bundle, run in zip(unique, runs, strict=True)
+        ]
         self.runs = [run for run in saved if run.column in columns]
         if not self.runs:
             raise UnsuitableRuns(
                 f"--columns excludes every --bundle; add the column {saved[0].column}"
             )
 
-    def _read_saved_run(self, bundle: Bundle, *, calibrates: bool) -> RealRun:
-        run, changes = read_real_run(bundle), compare_scenarios(bundle, self.scenario)
+    def _compare_saved_run(
+        self, bundle: Bundle, run: RealRun, measured_loss: int, *, calibrates: bool
+    ) -> RealRun:
+        has_measured_loss = build_network_profile(self.scenario.cluster).link.loss == measured_loss
+        changes = compare_scenarios(bundle, self.scenario, has_measured_loss=has_measured_loss)
         sources = bundle.path.name, "the scenario"
         settings = tuple(change.describe(*sources) for change in changes.settings)
         for key, noun in (("events", "events"), ("expect", "expectations")):

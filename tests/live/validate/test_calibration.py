@@ -3,15 +3,18 @@
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 import simswarm
 from simswarm.cli.app import run
+from simswarm.live.validate import procedure
 from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.live.validate.spans import measure_spans
 from simswarm.live.validate.validation import build_simulated_scenario, evaluate
+from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, parse_distribution
 from simswarm.scenario.loading.load import load_scenario, read_scenario, require_valid
 from simswarm.scenario.loading.write import format_locked_scenario
@@ -181,3 +184,23 @@ def test_a_simulated_bundle_is_refused(tmp_path, monkeypatch, capsys):
     path = simswarm.run(UPDATE, until="1s").save(tmp_path / "a.swrun")
     assert run(["validate", "a.yaml", "--bundle", str(path), "--calibrate", "b.yaml"]) == 2
     assert "this run is simulated" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_calibrated_scenario_accepts_the_runs_that_it_was_measured_in(tmp_path, monkeypatch):
+    real = saved(
+        posing(settings={f"{OF_IMAGE}.sigterm": "ignore"}, text=UPDATE), tmp_path / "a.swrun"
+    )
+    real = replace(real, round_trips=(0.001,) * 99, lost_trips=1)
+    changes = calibrate(load_scenario(UPDATE), [real]).changes
+    assert {f"{OF_IMAGE}.sigterm", "cluster.network.loss"} <= {change.path for change in changes}
+    text = format_calibrated_scenario(load_scenario(UPDATE), changes, "measured")
+    monkeypatch.setattr(procedure, "read_real_run", lambda bundle: real)
+
+    def list_other_settings(settings):
+        validator = procedure.Validator(load_scenario(text, settings), tmp_path, Mock())
+        validator.read_saved_runs([Bundle(Path(real.path))], ["live"], calibrates=False)
+        return validator.runs[0].other_settings
+
+    assert not list_other_settings({})
+    assert list_other_settings({"cluster.network.loss": "30%"})
