@@ -668,6 +668,10 @@ def _report_run(
         finished_run.result["bundle"] = None
     show.print_run_story(finished_run.story_lines())
     show.print_checks(finished_run)
+    for name in (
+        finished_run.result["live"].get("unchecked_invariants", ()) if state.verbose else ()
+    ):
+        print_text(f"     -  {name}: not checked in live runs")
     for image in describe_real_images(finished_run.result):
         print_detail(f"  image {image}")
     for warning in finished_run.result["warnings"]:

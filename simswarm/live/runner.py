@@ -138,7 +138,7 @@ class RealTimeRunner(ScenarioRunner):
                 if services:
                     raise FailedPrecondition(
                         f"the live swarm '{self._live.state.name}' already has services "
-                        f"({', '.join(services)}): start a new swarm"
+                        f"({', '.join(services)}): remove it with {self._live.state.down_command}"
                     )
             super().form(progress)
 
@@ -386,11 +386,15 @@ class LiveRunner(RealTimeRunner):
 
     def list_remarks(self) -> list[Remark]:
         """Return the remarks on the run, with a note on the invariants that it can't check."""
-        unchecked = [
-            invariant.name for invariant in self.simulation.monitor.simulation_only_invariants
-        ]
-        message = f"invariants not checked in live runs: {', '.join(unchecked)}"
+        count = len(self.simulation.monitor.simulation_only_invariants)
+        message = f"{count} invariants are not checked in live runs; -v lists them"
         return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
+
+    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+        result = super()._build_result(remarks)
+        unchecked = self.simulation.monitor.simulation_only_invariants
+        result["live"]["unchecked_invariants"] = [invariant.name for invariant in unchecked]
+        return result
 
 
 class DockerRunner(RealTimeRunner):
@@ -448,7 +452,7 @@ def create_live_runner(
 def _build_stopped_error(state: StateFolder, node: str) -> FailedPrecondition:
     return FailedPrecondition(
         f"{node} of the live swarm '{state.name}' was stopped: start a new swarm "
-        f"(simswarm live down --name {state.name})"
+        f"({state.down_command})"
     )
 
 

@@ -113,7 +113,7 @@ def _take_down_after_run(done: Run, folder: StateFolder, say: Say) -> None:
 def _report_leftover_resources(ended: TakedownResult, folder: StateFolder, say: Say) -> None:
     if ended.warning:
         say(f"not finished: {ended.warning}")
-        say(f"try again: simswarm live down --name {folder.name}")
+        say(f"try again: {folder.down_command}")
 
 
 def start_swarm(

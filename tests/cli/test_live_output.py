@@ -48,6 +48,22 @@ def test_a_kept_swarm_is_reported_with_the_command_that_removes_it(capsys):
     assert "simswarm live down --name kept" in status
 
 
+@pytest.mark.slow
+def test_unchecked_invariants_are_named_only_with_verbose(capsys):
+    cluster = "{managers: 1, workers: 0, raft: {tick: 100ms}}"
+    Path("a.yaml").write_text(f"simswarm: 1\ncluster: {cluster}\nuntil: 100ms\n")
+    for options in ([], ["-v"]):
+        run(["live", "run", "a.yaml", "--engine", "none", *options])
+        output = capsys.readouterr().out
+        assert "invariants are not checked in live runs" in output
+        assert ("one vote per term" in output) == bool(options)
+
+
+def test_the_command_that_removes_a_swarm_names_its_directory(tmp_path):
+    assert StateFolder("a").down_command == "simswarm live down --name a"
+    assert StateFolder("a", Path("x y")).down_command.endswith(f"--dir '{tmp_path}/x y'")
+
+
 def test_check_does_not_blame_the_engine_for_a_missing_extra(capsys, monkeypatch):
     def refuse(feature):
         raise MissingExtra(f"{feature} needs the extra [live]")

@@ -158,7 +158,9 @@ def test_a_scenario_runs_on_a_swarm_that_is_up_and_leaves_it_up(here: Path, caps
     assert result["verdict"] == "pass"
     assert result["services"]["web"]["running"] == 2
     assert simswarm([*words, file]) == 6
-    assert "already has services (web)" in capsys.readouterr().err
+    refusal = capsys.readouterr().err
+    assert "already has services (web)" in refusal
+    assert "simswarm live down --name default" in refusal
     assert len(StateFolder("default").processes()) == 5
     assert simswarm(["live", "down", "--keep"]) == 0
     assert StateFolder("default").processes() == {}

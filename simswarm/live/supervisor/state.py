@@ -28,6 +28,7 @@ import fcntl
 import hashlib
 import os
 import re
+import shlex
 import shutil
 import stat
 import time
@@ -116,6 +117,13 @@ class StateFolder:
         """True if a swarm of this name was started and not taken down."""
         return os.path.lexists(self.path / "swarm.json")
 
+    @property
+    def down_command(self) -> str:
+        """The command that removes this swarm."""
+        is_default = self.root == Path(os.path.realpath(DEFAULT_ROOT))
+        directory = "" if is_default else f" --dir {shlex.quote(str(self.root))}"
+        return f"simswarm live down --name {self.name}{directory}"
+
     def create(
         self, engine: str, hosts: HostPlan | None = None, kind: SwarmKind = "simswarm"
     ) -> SwarmRecord:
@@ -134,7 +142,7 @@ class StateFolder:
                 raise FailedPrecondition(message) from None
             raise FailedPrecondition(
                 f"a live swarm '{self.name}' already exists ({self.path}); take it down with "
-                f"simswarm live down --name {self.name}"
+                f"{self.down_command}"
             ) from None
         record = SwarmRecord(self.name, "", engine, os.urandom(16).hex(), hosts, kind)
         self.known = record = replace(record, label=self._compute_label(record))
