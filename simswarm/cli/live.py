@@ -49,6 +49,7 @@ from simswarm.extras import MissingExtra, is_installed, needed_by
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
+    from simswarm.live.masking import SwarmSecrets
     from simswarm.live.options import LiveOptions
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
@@ -302,7 +303,12 @@ def _read_live_scenario(file: str, settings: dict[str, Any]) -> Reading:
     from simswarm.scenario.loading.load import read_scenario, require_valid
     from simswarm.scenario.shipped import find_scenario
 
-    reading = require_valid(*read_scenario(find_scenario(file), settings, keep_secrets=True))
+    source = find_scenario(file)
+    found, problems = read_scenario(source, settings, keep_secrets=True)
+    if any(problem.is_error for problem in problems):
+        # These errors may quote real values, unlike those that a simulation reports.
+        require_valid(*read_scenario(source, settings))
+    reading = require_valid(found, problems)
     require_supported_scenario(reading.scenario)
     return reading
 
@@ -508,11 +514,14 @@ def watch(
         simswarm live watch --kind 'task.*' --for 30s
     """
     from simswarm.live.docker_swarm.world import DockerWorld
+    from simswarm.live.masking import SwarmSecrets, mask_errors
     from simswarm.live.supervisor.world import LiveWorld
 
     folder = _get_state_directory(name, dir)
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
-    world.observers.append(_TraceRecordPrinter(kind or ["*"], node or ["*"]))
+    secrets = SwarmSecrets(folder, world.hosts)
+    world.on_applied = secrets.on_applied
+    world.observers.append(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:
@@ -520,6 +529,9 @@ def watch(
         world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
         pass  # Ctrl-C is the normal way to stop watching.
+    except Exception:
+        with mask_errors(secrets.masker):
+            raise
     finally:
         world.close()
 
@@ -527,8 +539,8 @@ def watch(
 class _TraceRecordPrinter:
     """Prints the trace records that match the `--kind` and `--node` filters."""
 
-    def __init__(self, kinds: list[str], nodes: list[str]) -> None:
-        self._kinds, self._nodes = kinds, nodes
+    def __init__(self, kinds: list[str], nodes: list[str], secrets: SwarmSecrets) -> None:
+        self._kinds, self._nodes, self._secrets = kinds, nodes, secrets
 
     def on_record(self, record: Any) -> None:
         """Print a new trace record if it matches the filters."""
@@ -536,7 +548,7 @@ class _TraceRecordPrinter:
 
         has_kind = any(fnmatchcase(record.kind, pattern) for pattern in self._kinds)
         if has_kind and any(fnmatchcase(record.node, pattern) for pattern in self._nodes):
-            put(record.line().decode())
+            put(self._secrets.masker.mask(record).line().decode())
         if state.is_stdout_closed:
             raise typer.Exit
 

@@ -14,6 +14,7 @@ from simswarm.extras import needed_by
 from simswarm.live.containers import prepare_containers
 from simswarm.live.docker_swarm.world import DockerWorld
 from simswarm.live.hosts.plan import HostPlan, choose_debian_release, describe_version_mismatch
+from simswarm.live.masking import build_masker, fingerprint_secrets, mask_errors, mask_run
 from simswarm.live.options import LiveOptions
 from simswarm.live.runner import (
     AnyLiveWorld,
@@ -51,19 +52,41 @@ def run_live(
 
     The swarm recorded in `folder` is reused if it exists; otherwise a new swarm is started.
 
-    The caller has checked the scenario (`support.py`).
+    The caller has checked the scenario (`support.py`). Secret values are masked in the run, in
+    errors and in the messages for `say`.
 
     Raises:
         FailedPrecondition: the directory's swarm doesn't match the scenario.
         Unavailable, FormationFailed: the swarm does not come up.
         InterruptedRun: Ctrl-C; it contains the run so far.
     """
+    masker = build_masker(scenario)
+
+    def say_masked(text: str) -> None:
+        say(masker.mask(text))
 
     def run_on(world: AnyLiveWorld) -> Run:
+        world.save_secret_fingerprints(fingerprint_secrets(masker))
         return create_live_runner(
             scenario, world, until=until, allow_privileges=options.allow_privileges
         ).run(progress)
 
+    try:
+        with mask_errors(masker):
+            return mask_run(_run_on_swarm(run_on, scenario, folder, options, say_masked))
+    except InterruptedRun as interrupted:
+        interrupted.run = mask_run(interrupted.run)
+        raise
+
+
+def _run_on_swarm(
+    run_on: Callable[[AnyLiveWorld], Run],
+    scenario: Scenario,
+    folder: StateFolder,
+    options: LiveOptions,
+    say: Say,
+) -> Run:
+    """Call `run_on` with the swarm in `folder`, or with a new swarm if there is none."""
     was_up = folder.exists
     if was_up:
         _require_same_machines(folder, options)

@@ -32,6 +32,7 @@ from simswarm.live.container_support import (
 from simswarm.live.docker_swarm.ipvs import check_without_ipvs
 from simswarm.live.docker_swarm.limits import check_docker_swarm_support
 from simswarm.live.fault_support import Finding, check_faults
+from simswarm.live.masking import build_masker
 from simswarm.live.options import LiveOptions
 from simswarm.live.specs import list_services, list_stacks
 from simswarm.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
@@ -95,9 +96,10 @@ def check_live_support(
         replaced, unusable = look_up_images(reading.scenario, has_image)
         found += unusable
     found += _check_containers(reading.scenario, options, replaced)
-    problem = reading.document.problem
+    problem, mask = reading.document.problem, build_masker(reading.scenario).mask
     return sort_problems(
-        problem(code, message, path, hint, key=True) for code, path, message, hint in found
+        problem(code, mask(message), path, mask(hint), key=True)
+        for code, path, message, hint in found
     )
 
 

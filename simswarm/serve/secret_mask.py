@@ -17,14 +17,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from simswarm.scenario.model import Event
-from simswarm.scenario.model.environment import is_secret
+from simswarm.scenario.model.environment import MIN_SECRET_LENGTH, is_secret
 from simswarm.scenario.redaction import redact
 from simswarm.serve.event_strings import Role, map_event, map_spec
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.specs import ServiceSpec
 
-_MIN_SEARCH_LENGTH = 6
-"""A shorter secret is masked only in its own variable: elsewhere, a match is likely accidental."""
 _TEMPLATE = re.compile(r"(\{\{(?:\s*\.[\w.]+\s*\}\})?)")
 """The start of a template, or a whole simple one. Swarm validates and expands these."""
 _WORD = re.compile(r"""([\w.-]+=)?((?:[^\s'",;$]|(?<!=)\$(?!\$?[{(A-Z_]))*)""")
@@ -75,7 +73,7 @@ class SecretMask:
         searched = {
             secret: masked
             for masked, secret in self.secrets.items()
-            if len(secret) >= _MIN_SEARCH_LENGTH and secret not in public
+            if len(secret) >= MIN_SECRET_LENGTH and secret not in public
         }
         return map_event(event, lambda text, role: self._mask_string(text, role, searched))
 

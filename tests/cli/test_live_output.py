@@ -93,7 +93,7 @@ def test_down_prints_only_json_to_stdout(warning, expected, capsys, monkeypatch)
 def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
     class World:
         def __init__(self, folder):
-            self.observers = []
+            self.observers, self.hosts = [], {}
 
         def run(self, until):
             for text in ("task.state m1", "raft.role w1", "node.state m1", "task.state w2"):

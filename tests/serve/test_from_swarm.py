@@ -107,3 +107,18 @@ expect: [{{at_end: services.a.running == 1}}]
 until: 40s""")
     assert done.verdict == verdict
     assert any("the copy assumes" in note for note in done.result["warnings"]) == (step == "start")
+
+
+def test_a_task_error_is_copied_without_the_password_that_it_quotes():
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    service = next(item for item in snapshot.services if item["Spec"]["Name"] == "full")
+    template, now = service["Spec"]["TaskTemplate"], service["CreatedAt"]
+    template["ContainerSpec"]["Env"] = ["DB_PASSWORD=hunter2"]
+    task = {"ID": "t", "ServiceID": service["ID"], "Spec": template, "DesiredState": "shutdown"}
+    task |= {"Version": {"Index": 1}, "CreatedAt": now, "UpdatedAt": now, "Slot": 1}
+    task["Status"] = {"State": "rejected", "Err": "invalid value hunter2", "Timestamp": now}
+    snapshot = snapshot._replace(tasks=[task], now=now)
+    copy = SwarmCopy(snapshot, with_env=False, with_configs=False)
+    text = b"".join(copy.files().values()).decode() + "".join(copy.notes)
+    assert "invalid value f52fbd" in text
+    assert "hunter2" not in text

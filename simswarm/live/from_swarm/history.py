@@ -12,6 +12,7 @@ from statistics import median_low
 from typing import NamedTuple
 
 from simswarm.docker.api.object_json import Json
+from simswarm.scenario.masking import SecretMasker
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.words import plural
@@ -46,11 +47,12 @@ class Measurement(NamedTuple):
 
 
 def measure_service(
-    spec: ServiceSpec, tasks: Sequence[Task], now: Instant, rules: Rules
+    spec: ServiceSpec, tasks: Sequence[Task], now: Instant, rules: Rules, masker: SecretMasker
 ) -> Measurement:
     """Estimate a service's timing and failure behavior from its task history.
 
     `spec` is the service's spec in the real swarm, and `now` is the manager's current time.
+    `masker` removes the swarm's secrets from the task errors that the result quotes.
     """
     times = _measure_times_to_last_state(tasks)
     current = [task for task in tasks if task.spec.container == spec.task.container]
@@ -64,7 +66,7 @@ def measure_service(
     lifetimes = [times[task.id] for task in ended]
     if ended and _is_always_short_lived(current, ended, max(lifetimes), now):
         return _measure_termination(
-            spec, max(ended, key=lambda task: task.meta.created_at), lifetimes
+            spec, max(ended, key=lambda task: task.meta.created_at), lifetimes, masker
         )
     starts = [times[task.id] for task in tasks if is_running(task)]
     if usable := [time for time in starts if time <= LONGEST_START]:
@@ -114,12 +116,13 @@ def _has_exited(task: Task) -> bool:
 
 
 def _measure_termination(
-    spec: ServiceSpec, last: Task, lifetimes: Sequence[Duration]
+    spec: ServiceSpec, last: Task, lifetimes: Sequence[Duration], masker: SecretMasker
 ) -> Measurement:
     """Describe a service whose tasks all terminate in the same way as its last task."""
-    error = printable(" ".join(last.status.error.split()))[:200]
-    failure = f"fails at every start ({error})"
-    comment = f"measured: {plural(len(lifetimes), 'task')} ended, the last with: {error}"
+    error = last.status.error
+    quoted = printable(" ".join(masker.mask(error).split()))[:200]
+    failure = f"fails at every start ({quoted})"
+    comment = f"measured: {plural(len(lifetimes), 'task')} ended, the last with: {quoted}"
     if _has_exited(last):
         code = (last.status.container and last.status.container.exit_code) or 0
         keys = {"exit": {"after": _format_lifetime(lifetimes), "code": code % 256}}

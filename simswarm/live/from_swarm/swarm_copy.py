@@ -23,6 +23,7 @@ from simswarm.scenario.copied_constraints import (
     split_constraint,
 )
 from simswarm.scenario.loading.write import format_flow_style, format_scalar, format_scenario_data
+from simswarm.scenario.masking import SecretMasker
 from simswarm.scenario.model.copy import MAX_PLACED_TASKS, CopiedNode, serialize_task_placements
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, is_hostname
 from simswarm.swarm.base.time import format_duration
@@ -246,12 +247,14 @@ class SwarmCopy:
 
     def _measure_services(self) -> Iterator[tuple[str, Measurement]]:
         now, rules = parse_rfc3339(self._snapshot.now), get_version_rules(self._engine)
+        specs = [read_service_spec(service["Spec"]) for service in self._snapshot.services]
+        masker = SecretMasker((), specs, map(_get_hostname, self._snapshot.nodes))
         for service in sorted(self._snapshot.services, key=lambda item: item["Spec"]["Name"]):
             if service["ID"] not in self._stack.specs:
                 continue
             spec = read_service_spec(service["Spec"])
             tasks = self._tasks[spec.name]
-            found = measure_service(spec, tasks, now, rules)
+            found = measure_service(spec, tasks, now, rules, masker)
             old = sum(
                 is_running(task) and task.spec.container != spec.task.container for task in tasks
             )

@@ -184,6 +184,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.expected_boot_duration = self._engine_start = time.monotonic_ns() - began
         return self.record.engine_version
 
+    def save_secret_fingerprints(self, secrets: Iterable[tuple[int, str]]) -> None:
+        """Add the lengths and fingerprints of a scenario's secrets to the swarm's record."""
+        self._update_swarm_record(secrets=tuple(sorted({*self.record.secrets, *secrets})))
+
     def _update_swarm_record(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
         self.state.save(self.record)

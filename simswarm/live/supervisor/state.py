@@ -84,6 +84,8 @@ class SwarmRecord(Value, frozen=True, array_like=False):
     """The CLOCK_MONOTONIC time at which the swarm became ready; 0 until then."""
     engine_version: str = ""
     """The Docker Engine version of the hosts; empty with `--engine none`."""
+    secrets: tuple[tuple[int, str], ...] = ()
+    """The lengths and fingerprints of the scenarios' secrets, which `live watch` must mask."""
 
 
 _encode = msgspec.json.Encoder().encode

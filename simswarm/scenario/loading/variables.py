@@ -32,6 +32,7 @@ from simswarm.files.yamltext import Path
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import (
+    MIN_SECRET_LENGTH,
     EnvFileSyntaxError,
     Variable,
     is_password,
@@ -46,8 +47,6 @@ from simswarm.swarm.base.errors import SimswarmError
 
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""
-_MIN_SECRET_LENGTH = 6
-"""The minimum length of a secret to search for in error messages, to avoid false matches."""
 
 
 class Environment(NamedTuple):
@@ -164,7 +163,7 @@ class Environment(NamedTuple):
             for name in _find_marked_variables(problem)
             if (variable := self.variables.get(name))
             and not variable.is_hidden
-            and len(variable.value) >= _MIN_SECRET_LENGTH
+            and len(variable.value) >= MIN_SECRET_LENGTH
         }
         if not names:
             return problem

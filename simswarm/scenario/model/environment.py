@@ -18,6 +18,8 @@ from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, get_so
 from simswarm.scenario.redaction import redact
 from simswarm.swarm.base.values import Value
 
+MIN_SECRET_LENGTH = 6
+"""The minimum length of a secret to search for in other text, to avoid false matches."""
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"
     r"|(^|[^A-Z])(PW|PSK|PEPPER|AUTH|COOKIE|DSN|WEBHOOK(_URL)?)[0-9]*$"

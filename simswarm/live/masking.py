@@ -1,0 +1,108 @@
+"""Mask the real secret values in everything that a live swarm reports.
+
+Expectations and invariants see the engines' original text. A run is masked only after it has been
+judged, so masking can't change a verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from simswarm.live.specs import list_services, list_stacks
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.runner.results.run import Run
+from simswarm.scenario.loading.references import collect_names
+from simswarm.scenario.masking import SecretMasker, list_strings
+from simswarm.scenario.model import Scenario, actions
+from simswarm.swarm.model.objects import Service
+from simswarm.swarm.model.secrets_configs import fingerprint
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.store import Change
+from simswarm.worlds.sim.recorder import trace_digest
+
+
+def build_masker(scenario: Scenario, names: Iterable[str] = ()) -> SecretMasker:
+    """Return a masker for a scenario's secrets, which preserves its names and the given `names`."""
+    services = (spec for _, spec in list_services(scenario))
+    own = list_strings((collect_names(scenario), scenario.name, *scenario.images))
+    return SecretMasker(_list_secret_values(scenario), services, (*own, *names))
+
+
+def _list_secret_values(scenario: Scenario) -> Iterator[str]:
+    """Yield the values of the secret variables, and the contents of the secrets."""
+    variables = list(scenario.all_variables.values())
+    files = [file.data for _, stack in list_stacks(scenario) for _, file in stack.config.secrets]
+    for event in scenario.events:
+        if isinstance(command := event.action, actions.Docker):
+            variables += command.env.values()
+            if command.payload is not None and command.payload.kept.sha256:
+                files.append(command.payload.data)
+    yield from (item.value for item in variables if item.sha256 and not item.is_hidden)
+    yield from (data.decode(errors="replace").strip() for data in files)
+
+
+def mask_run(run: Run) -> Run:
+    """Return a finished live run without its scenario's secret values."""
+    checks = [check["name"] for check in (*run.result["expectations"], *run.result["invariants"])]
+    mask = build_masker(run.scenario, (*checks, *run.result["services"], *run.result["marks"])).mask
+    records = mask(list(run.records))
+    for invariant in run.invariants:
+        invariant.violations, invariant.stopped = mask((invariant.violations, invariant.stopped))
+    return replace(
+        run,
+        records=records,
+        result=mask(run.result) | {"trace_digest": trace_digest(records)},
+        expectations=mask(run.expectations),
+        remarks=mask(run.remarks),
+    )
+
+
+@contextmanager
+def mask_errors(masker: SecretMasker) -> Iterator[None]:
+    """Mask any exception that the block raises, and the exceptions in its traceback."""
+    try:
+        yield
+    except Exception as raised:
+        error: BaseException | None = raised
+        while error is not None:
+            error.args = masker.mask(error.args)
+            vars(error).update(masker.mask(vars(error)))
+            error = error.__cause__ or error.__context__
+        raise
+
+
+def fingerprint_secrets(masker: SecretMasker) -> tuple[tuple[int, str], ...]:
+    """Return the length and fingerprint of each secret, for a later `SwarmSecrets`."""
+    return tuple((len(value), _fingerprint_text(value)) for value in masker.values)
+
+
+def _fingerprint_text(text: str) -> str:
+    return fingerprint(text.encode(errors="replace"))
+
+
+class SwarmSecrets:
+    """Finds the secrets of a running swarm in its services, for a command without the scenario."""
+
+    def __init__(self, folder: StateFolder, nodes: Iterable[str]) -> None:
+        self._folder, self._nodes = folder, tuple(nodes)
+        self._services: set[ServiceSpec] = set()
+        self._values: set[str] = set()
+        self.masker = SecretMasker((), (), ())
+        """The masker for all services that have been committed so far."""
+
+    def on_applied(self, manager: str, changes: tuple[Change, ...], index: int) -> None:
+        """Learn the secrets of the services in a log entry."""
+        specs = {change.object.spec for change in changes if isinstance(change.object, Service)}
+        if new := specs - self._services:
+            self._services |= new
+            fingerprints = self._folder.load().secrets  # A run may have begun in the meantime.
+            self._values |= {
+                part
+                for setting in list_strings(list(new))
+                for length, digest in fingerprints
+                for start in range(len(setting) - length + 1)
+                if _fingerprint_text(part := setting[start : start + length]) == digest
+            }
+            self.masker = SecretMasker(self._values, self._services, self._nodes)
