@@ -16,6 +16,8 @@ Invariants:
         again, is undecided (`expectations/checker.py`). Invariants hold whatever a machine does.
     I3. A run in which such a fault kept a command of the scenario from being carried out is
         undecided, because it didn't follow the scenario.
+    I4. A run in which the network between its machines lost packets is undecided, and so is each
+        expectation that failed after the loss began.
 
 Unsupported features are reported by `support.py`. `session.py` starts and stops the swarm.
 """
@@ -43,6 +45,7 @@ from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.support import list_live_remarks
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, build_node_configs
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -56,6 +59,7 @@ from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
@@ -187,13 +191,14 @@ class RealTimeRunner(ScenarioRunner):
         try:
             self.form(progress)
             self.play(progress)
+            self._live.check_network()
         except (Unavailable, KeyboardInterrupt) as error:
             if not self._live.has_time_origin:
                 raise
             self.end = max(self.end, self._live.t)
             self.undecided_reason = error.message if isinstance(error, Unavailable) else INTERRUPTED
         else:
-            self.undecided_reason = self.undecided_reason or self._describe_unfinished_work()
+            self.undecided_reason = self.undecided_reason or self._describe_deviation()
         if self.undecided_reason:
             self.interrupt(self.undecided_reason)
         done = self.finish()
@@ -202,8 +207,10 @@ class RealTimeRunner(ScenarioRunner):
             raise InterruptedRun(done)
         return done
 
-    def _describe_unfinished_work(self) -> str:
-        """Describe the work left unfinished due to an unplanned machine fault, or return ""."""
+    def _describe_deviation(self) -> str:
+        """Describe how an unplanned fault made the run depart from the scenario, or return ""."""
+        if gap := self._live.first_gap:
+            return f"{gap.text} (from {(gap.since - self._live.origin) / SECOND:.1f} s)"
         if not self._last_host_fault:
             return ""
         missing, view = self._live.missing(), self.state
@@ -237,11 +244,21 @@ class RealTimeRunner(ScenarioRunner):
     def _end_fault_exemption_if_recovered(self, _: None) -> None:
         """Stop exempting failures if the swarm has recovered; otherwise check again later."""
         since = self.simulation.convergence.since
-        is_cluster_ready = since is not None and not self._live.missing()
+        is_cluster_ready = since is not None and not (self._live.missing() or self._live.first_gap)
         if is_cluster_ready and self._live.t - max(since or 0, self._disturbed_until) >= SETTLED:
             self.state.host_fault = ""
         else:
             self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
+
+    def _review(self, result: ExpectationResult) -> ExpectationResult:
+        """Leave a failure undecided if it came between the start of a gap and its detection."""
+        gap = self._live.first_gap
+        if gap is None or result.verdict != "fail":
+            return result
+        if result.at is not None and result.at < gap.since - self._live.origin:
+            return result
+        message = f"{result.message}, perhaps because {gap.text}"
+        return replace(result, verdict="undecided", message=message)
 
     def _desynchronise_timers(self) -> None:
         """Skip adding timer jitter, because real timers never start at exactly the same time."""
@@ -301,7 +318,7 @@ class RealTimeRunner(ScenarioRunner):
         if running and (note := describe_version_mismatch(self.scenario.cluster.engine, running)):
             remarks.append(Remark("engine-version", "note", note))
         remarks += list_live_remarks(self.scenario, self._options, self._live.stub_images)
-        faults = [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        faults = [f"host fault: {text}" for text in self._live.host_faults.lines()]
         for message in (*self._live.fault_warnings, *faults):
             remarks.append(Remark("live-fault", "note", message))
         return remarks

@@ -574,6 +574,7 @@ class ScenarioRunner:
             self.expectations.append(self._build_failed_result("deployed", refused))
         if stopped := self.simulation.actions.patches.failures:
             self.expectations.append(self._build_failed_result("patch", "; ".join(stopped)))
+        self.expectations = [self._review(result) for result in self.expectations]
         self._save_summary()
         remarks = self.list_remarks()
         return Run(
@@ -592,6 +593,10 @@ class ScenarioRunner:
                 failure.number for failure in self.simulation.find_failed_events(self._timeline_end)
             ),
         )
+
+    def _review(self, result: ExpectationResult) -> ExpectationResult:
+        """Return an expectation's final result; a live run may learn later of what disturbed it."""
+        return result
 
     def find_unmet_premises(self) -> list[UnmetPremise]:
         """Return the parts of the scenario that haven't happened so far, such as failed events."""

@@ -50,6 +50,14 @@ expect:
   - {eventually: "nodes.w1.status == 'down'", after: crash, within: 60s}
   - {converged: {after: crash, within: 90s}}
 """
+STEADY = """
+simswarm: 1
+name: steady
+cluster: {managers: 1, workers: 1, raft: {tick: 200ms}, dispatcher_heartbeat: 1s}
+until: 8s
+expect:
+  - always: "nodes.w1.status == 'ready'"
+"""
 QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
 SPREAD = """
 simswarm: 1
@@ -238,3 +246,20 @@ def test_a_machine_with_a_service_is_refused(machines: Machines, capsys: Any) ->
     finally:
         engine.docker("swarm", "leave", "--force")
         engine.docker("network", "prune", "--force")
+
+
+@pytest.mark.parametrize("swarm", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
+def test_loss_between_machines_is_a_host_fault(machines: Machines, swarm: str) -> None:
+    Path("steady.yaml").write_text(STEADY)
+    words = "steady.yaml", "--on", "near,far", "--swarm", swarm, "--trace", "trace.ndjson"
+    with Supervisor(*words) as supervisor:
+        supervisor.wait_until_up()
+        with machines[1].dropping("-p udp"):
+            assert supervisor.wait() == 3
+    lost = "the network from near to far lost packets"
+    assert supervisor.result["live"]["undecided"].startswith(lost)
+    (ready,) = supervisor.result["expectations"]
+    assert ready["verdict"] == "undecided"
+    assert "perhaps because" in ready["message"]
+    records = [json.loads(line) for line in Path("trace.ndjson").read_text().splitlines()]
+    assert lost in [record["text"] for record in records if record["kind"] == "live.host_fault"]

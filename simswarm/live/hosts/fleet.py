@@ -101,7 +101,14 @@ class Fleet:
         )
         versions = self.ask_all_hosts(lambda host: commands.StartEngine(), str)
         self._check_lan()
+        if len(self.plan.machines) > 1:
+            self.ask_all_hosts(self._build_probe_command, NoneType)
         return versions[self.plan.names[0]]
+
+    def _build_probe_command(self, host: Host) -> commands.StartProbes:
+        paths, peers = self.plan.list_probed_paths(), self._list_peers(host)
+        targets = (peers[self.plan.number(to) - 1] for source, to in paths if source == host.name)
+        return commands.StartProbes(host.number, tuple(targets))
 
     def _check_lan(self) -> None:
         """Check connectivity by pinging once between each pair of hosts."""

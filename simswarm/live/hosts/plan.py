@@ -82,6 +82,18 @@ class HostPlan(Value, frozen=True, array_like=False):
         """Return the names of a machine's hosts."""
         return self.names[self.machines.index(machine) :: len(self.machines)]
 
+    def list_probed_paths(self) -> list[tuple[str, str]]:
+        """Return the pairs of hosts between which probes are sent, each with the sender first.
+
+        The first host of each machine sends to all hosts of the others, to cover every port.
+        """
+        return [
+            (source, target)
+            for source in self.names[: len(self.machines)]
+            for target in self.names
+            if self.get_machine_of_host(source) != self.get_machine_of_host(target)
+        ]
+
     def get_published_address(self, name: str) -> tuple[str, int] | None:
         """Return the IP address and UDP port on which a host is published.
 

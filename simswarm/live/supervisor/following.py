@@ -48,6 +48,8 @@ class TraceFollower:
     """Callback that receives each trace entry and the name of its node."""
     _on_host_fault: Callable[[str, float], None]
     """Callback that receives a description of each unplanned fault of the local machine."""
+    _get_pause: Callable[[str, Instant], Duration] = lambda name, since: 0
+    """Callback that returns for how long the connection to a node has paused since a time."""
     _asked: Instant = 0
 
     def read(self, *, is_urgent: bool = True) -> None:
@@ -60,7 +62,10 @@ class TraceFollower:
         for host in self._hosts.values():
             self.read_node_trace(host)
             if host.is_followed:
-                self._check_trace_inactivity(host, host.silence(now))
+                silence = host.silence(now)
+                # A node isn't to blame for the time in which its records couldn't arrive.
+                silence -= self._get_pause(host.name, now - silence)
+                self._check_trace_inactivity(host, silence)
                 if asks:
                     host.send(Mark())
         if asks:

@@ -22,6 +22,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.extras import needed_by
 from simswarm.live.hosts.links import list_latency_probe_pairs
+from simswarm.live.hosts.network import Gap, NetworkWatch
+from simswarm.live.hosts.plan import MachineRecord
 from simswarm.live.supervisor.containers import ContainerRecords
 from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, ObservationLostError
 from simswarm.live.supervisor.notes import DeduplicatedWarnings
@@ -67,9 +69,9 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
-_CONCLUSIONS = ("expect", "traffic.state")
-"""The kinds of record that are derived from the trace, and so belong at the observed time. If they
-were scheduled like other records, those from the end of a run would be lost.
+_CONCLUSIONS = ("expect", "traffic.state", "live.host_fault")
+"""The kinds of record that are derived from observations, and so belong at the observed time. If
+they were scheduled like other records, those from the end of a run would be lost.
 """
 
 
@@ -94,6 +96,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.fleet: Fleet | None = None
         """The hosts; return None if the nodes are processes of this machine."""
         self.task_images: TaskImages | None = None
+        self._network: NetworkWatch | None = None
+        self.first_gap: Gap | None = None
+        """The first loss of packets between machines since the swarm was up."""
         if self.record.hosts is not None:
             with needed_by("simswarm live"):
                 from simswarm.live.hosts.fleet import Fleet
@@ -101,6 +106,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
 
             self.fleet = Fleet(self.record.label, self.record.hosts)
             self.task_images = TaskImages(self.fleet)
+            self._network = NetworkWatch(
+                self.fleet.plan, self.fleet.hosts, self._on_gap, self._on_pause
+            )
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self.observers: list[RecordSink] = []
@@ -458,8 +466,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
 
     def _check_hosts(self, now: Instant, longest_silence: Duration) -> None:
         try:
-            if self.fleet is not None:
+            if self.fleet is not None and self._network is not None:
                 self.fleet.check(now, longest_silence)
+                self._network.step(now)
         except Unavailable as error:
             raise ObservationLostError(error.message) from None
 
@@ -476,8 +485,31 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                     at = host.machine.clock.convert_monotonic_time(news.at)
                     self.add_entry(name, Observed(at, news.kind, news.fields))
 
+    def check_network(self) -> None:
+        """Wait until every gap so far has been reported; the observed time stands still.
+
+        Raises:
+            ObservationLostError: a host doesn't respond.
+        """
+        while self._network is not None and not self._network.has_checked(self.now):
+            self._check_host_connections(time.monotonic_ns())
+            time.sleep(TURN_SECONDS)
+
+    def _on_gap(self, gap: Gap) -> None:
+        if self.has_time_origin:
+            self.first_gap = self.first_gap or gap
+        self._record_host_fault(gap.text)
+
+    def _on_pause(self, machine: MachineRecord, duration: Duration) -> None:
+        if duration > STALL:
+            template = f"the connection to {machine.name} paused for {{}}"
+            self._record_host_fault(template, duration / SECOND)
+
+    def _get_connection_pause(self, name: str, since: Instant) -> Duration:
+        return 0 if self._network is None else self._network.get_pause(name, since)
+
     def _record_host_fault(self, template: str, seconds: float | None = None) -> None:
-        """Record an unplanned fault of the local machine, such as a stall.
+        """Record an unplanned fault of a machine or the real network, such as a stall.
 
         If the fault lasted `seconds`, `template` has `{}` in their place. Faults with the same
         template are reported together.

@@ -63,7 +63,9 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         record = state.load()
         configs = [state.build_process_config(record, node) for node in record.nodes]
         super().__init__(state)
-        self._follower = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
+        self._follower = TraceFollower(
+            self.hosts, self.add_entry, self._record_host_fault, self._get_connection_pause
+        )
         self._restarts = Restarts()
         self._container_commands: tuple[AllowPrivileges, ...] = ()
         """Sent to every process that this supervisor starts or takes over."""

@@ -286,9 +286,11 @@ def _describe_overload(runs: Sequence[RealRun]) -> Iterator[str]:
 
 def _describe_disturbances(runs: Sequence[RealRun]) -> Iterator[str]:
     if disturbed := [run for run in runs if run.faults]:
+        # A run is lost to an outage, not to load.
+        hint = "" if all(run.lost for run in disturbed) else f": {REDUCE_LOAD_HINT}"
         yield (
             f"machine faults affected {len(disturbed)} of {len(runs)} real runs "
-            f"({disturbed[0].faults[0][1]}): {REDUCE_LOAD_HINT}"
+            f"({disturbed[0].faults[0][1]}){hint}"
         )
 
 

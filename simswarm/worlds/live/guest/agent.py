@@ -35,6 +35,7 @@ from simswarm.worlds.live.guest.engine_roles import read_raft_role_changes
 from simswarm.worlds.live.guest.folders import make_directories
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
+from simswarm.worlds.live.guest.probes import Probes
 from simswarm.worlds.live.guest.requests import Requests
 from simswarm.worlds.live.guest.sockets import has_ipvs
 from simswarm.worlds.live.guest.watcher import Watcher
@@ -49,6 +50,7 @@ class Agent:
         self._power = Power(self._on_exit)
         self._watcher = Watcher(self._power, self._broadcast)
         self._requests = Requests(self._watcher.find_process)
+        self._probes = Probes()
         self._supervisors: list[asyncio.StreamWriter] = []
         self._last_received_at = time.monotonic()
         self._keeps_running = False
@@ -135,6 +137,10 @@ class Agent:
                 await power.join_lan(command)
             case commands.PingPeers(numbers):
                 return await peers.probe_max_ping_payloads(numbers)
+            case commands.StartProbes():
+                self._probes.start(command)
+            case commands.CountProbes():
+                return self._probes.count()
             case commands.UseFaults(faults):
                 await power.faults.use(faults)
             case commands.MeasureRoundTrips(peer):

@@ -54,6 +54,25 @@ class PingPeers(Value, frozen=True, tag="ping"):
     numbers: tuple[int, ...]
 
 
+class StartProbes(Value, frozen=True, tag="start_probes"):
+    """Command to receive probes, and to send them to `targets` as the host with this number."""
+
+    number: int
+    targets: tuple[Peer, ...]
+
+
+class CountProbes(Value, frozen=True, tag="count_probes"):
+    """Command to read the host's `ProbeCounts`."""
+
+
+class ProbeCounts(Value, frozen=True):
+    """The numbers of probes that a host has sent to each target, and has received."""
+
+    sent: int
+    received: dict[int, tuple[int, int]]
+    """The highest number among the probes from each sender, and their count."""
+
+
 class IncomingFault(Value, frozen=True):
     """A fault on one kind of traffic from one peer; a loss of 1,000,000 ppm cuts the link."""
 
@@ -290,6 +309,8 @@ Command = (
     ReadClock
     | JoinLAN
     | PingPeers
+    | StartProbes
+    | CountProbes
     | UseFaults
     | MeasureRoundTrips
     | SyncDisk

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.guest.commands import Peer
-from simswarm.worlds.live.guest.lan import MTU, NAMESPACE, lan_address
+from simswarm.worlds.live.guest.lan import MTU, NAMESPACE, TUNNEL_PORT, lan_address
+from simswarm.worlds.live.guest.probes import PROBE_MARK, PROBE_PORT
 from simswarm.worlds.live.guest.subprocesses import run
 
 ATTEMPTS = 4
@@ -19,7 +20,8 @@ FULL_SIZE = MTU - 28
 def build_ruleset(peers: Sequence[Peer]) -> str:
     """Return the `nft -f` script that drops incoming traffic other than UDP from peers.
 
-    Packets from a peer on another machine have that machine's source address.
+    Packets from a peer on another machine have that machine's source address. Probes arrive at
+    the tunnel's port, and are diverted to their own.
     """
     addresses = ", ".join(sorted({peer.address for peer in peers}))
     return (
@@ -30,6 +32,7 @@ def build_ruleset(peers: Sequence[Peer]) -> str:
         "    type filter hook input priority 0; policy drop;\n"
         "    iifname lo accept\n"
         "    icmp type destination-unreachable accept\n"
+        f"    udp dport {TUNNEL_PORT} @th,64,8 {PROBE_MARK} udp dport set {PROBE_PORT}\n"
         f"    ip saddr {{ {addresses} }} meta l4proto udp accept\n"
         "  }\n"
         "}\n"
