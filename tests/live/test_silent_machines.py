@@ -9,6 +9,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import Future
 from typing import Any
 from unittest.mock import Mock
 
@@ -19,7 +20,10 @@ from simswarm.live.hosts.fleet import _run_background_loop
 from simswarm.live.hosts.host import Host
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
+from simswarm.live.supervisor.hosted_node import HostedNode
+from simswarm.live.supervisor.node import Ending
 from simswarm.swarm.base.errors import Unavailable
+from simswarm.worlds.live.guest.commands import Exited
 from simswarm.worlds.live.interrupts import raise_on_first_interrupt_only
 
 
@@ -77,3 +81,21 @@ def test_the_removal_of_hosts_gives_up_a_machine_that_falls_silent(client: Any) 
         pytest.raises(Unavailable, match="far has stopped responding"),
     ):
         Machine(MachineRecord("far", ())).remove_hosts("label")
+
+
+def test_the_exit_of_a_node_waits_for_its_host_and_trace_without_blocking() -> None:
+    ours, theirs = socket.socketpair()
+    trace_size: Future[int] = Future()
+    host = Mock(open_channel=lambda _: ours, ask=Mock(return_value=trace_size))
+    config = Mock()
+    node = HostedNode(config, Mock(), Mock(), Mock(hosts={config.node.name: host}))
+    with contextlib.closing(node), theirs:
+        node.up = True
+        node.on_exited(Exited("node", -signal.SIGKILL))
+        assert node.ended() is None
+        trace_size.set_result(1)
+        assert node.ended() is None
+        theirs.sendall(b"{")
+        node.read_trace()
+        assert node.ended() == Ending("the node's process was killed by SIGKILL")
+    host.ask.assert_called_once()

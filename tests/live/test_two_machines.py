@@ -12,7 +12,6 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -66,6 +65,9 @@ stack: {services: {web: {image: shop/web:1, deploy: {mode: global}}}}
 images: {shop/web:1: {listen: 0s}}
 cluster: {managers: 1, workers: 1}
 until: 10m
+events:  # The container of this service tells the test that the first expectation has passed.
+  - when: services.web.running == 2
+    docker: service create --detach --name signal --constraint node.role==manager shop/web:1
 expect:
   - {eventually: "services.web.running == 2", within: 5m}
   - {always: "nodes.m1.status == 'ready'"}
@@ -207,11 +209,8 @@ def test_a_run_ends_soon_after_a_machine_is_unplugged(
     words = "spread.yaml", "--on", f"near,far-jump={far.address}", "--swarm", swarm
     # Only the jump host can reach the sshd of `far`.
     with far.dropping(f"-p tcp ! -s {near.address}"), Supervisor(*words) as supervisor:
-        label = supervisor.wait_until_up()
-        for engine, node in ((near, "m1"), (far, "w1")):
-            tasks = partial(engine.docker, "exec", f"simswarm-{label}-{node}", "docker", "ps", "-q")
-            supervisor.wait_for(tasks)
-        time.sleep(3)  # The manager and the supervisor have yet to learn that the tasks run.
+        host = f"simswarm-{supervisor.wait_until_up()}-m1"
+        supervisor.wait_for(lambda: "signal" in near.docker("exec", host, "docker", "ps", "-a"))
         with far.unplugged():
             limit = time.monotonic() + (10 if interrupt else 60)
             if interrupt:
