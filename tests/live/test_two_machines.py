@@ -58,6 +58,15 @@ expect:
   - always: "nodes.w1.status == 'ready'"
 """
 QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
+BUILD = """
+simswarm: 1
+stack:
+  services:
+    web: {image: "IMAGE", environment: {K: 0, CODE: 1}, deploy: {restart_policy: {condition: none}}}
+cluster: {managers: 1, workers: 0}
+until: 10s
+expect: [{at_end: services.web.running == 1}]
+"""
 SPREAD = """
 simswarm: 1
 name: spread
@@ -228,6 +237,23 @@ def test_a_run_ends_soon_after_a_machine_is_unplugged(
     assert "may be left: far-jump:" in supervisor.messages
     assert not near.docker("ps", "-aq")
     assert simswarm(["live", "down"]) == 0
+
+
+@pytest.mark.soak
+def test_a_broken_local_build_fails_although_a_machine_has_an_older_one(
+    machines: Machines, images: dict[str, str], capsys: Any
+) -> None:
+    near, broken = machines[0], images["ends"]
+    run("sh", "-c", f"docker save {images['web']} | docker --host {near.url} load")
+    near.docker("tag", images["web"], broken)
+    before = near.docker("images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}")
+    Path("build.yaml").write_text(BUILD.replace("IMAGE", broken))
+    words = ["build.yaml", "--on", "near", "--swarm", "docker", "--format", "json"]
+    assert simswarm(["live", "run", *words]) == 1, capsys.readouterr()
+    recorded = json.loads(capsys.readouterr().out)["live"]["images"]
+    built = run("docker", "inspect", "--format", "{{.Id}}", broken).strip()
+    assert recorded == {broken: {"id": built, "source": "the local engine"}}
+    assert near.docker("images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}") == before
 
 
 @pytest.mark.soak
