@@ -210,7 +210,7 @@ class RealTimeRunner(ScenarioRunner):
     def _describe_deviation(self) -> str:
         """Describe how an unplanned fault made the run depart from the scenario, or return ""."""
         if gap := self._live.first_gap:
-            return f"{gap.text} (from {(gap.since - self._live.origin) / SECOND:.1f} s)"
+            return f"{gap.text} (from {(gap.since - self._live.origin) / SECOND:z.1f} s)"
         if not self._last_host_fault:
             return ""
         missing, view = self._live.missing(), self.state
