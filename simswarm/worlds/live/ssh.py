@@ -77,8 +77,8 @@ class SshSocket(socket.socket):
                 # In its own session, `ssh` survives Ctrl-C, so the cleanup can still use it.
                 process = subprocess.Popen(
                     command,
-                    stdin=theirs,
-                    stdout=theirs,
+                    stdin=theirs.fileno(),
+                    stdout=theirs.fileno(),
                     stderr=self._errors,
                     start_new_session=True,
                 )
