@@ -618,6 +618,7 @@ def run(
     again += ["--allow-privileges"] if allow_privileges else []
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
     arguments = build_rerun_arguments(file, [*(set or ()), *ending], env, env_file)
+    stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
     try:
         with show_simulation_progress("ran") as progress:
             finished_run = run_live(
@@ -627,7 +628,7 @@ def run(
         _report_run(interrupted.run, arguments, again, out, trace)
         raise
     _report_run(finished_run, arguments, again, out, trace)
-    if folder.exists:
+    if stays_up and folder.exists:
         _print_running_swarm_hints(name, dir, has_hosts=options.has_hosts)
     raise typer.Exit(VERDICTS[finished_run.verdict])
 

@@ -234,7 +234,7 @@ def test_a_container_listens_only_after_its_start():
     listens = Observed(1, "engine.listen", (("task", "t1"),))
     starts = Observed(2, "engine.container", (("task", "t1"), ("action", "start")))
     early = ContainerRecords()
-    found = [early.complete_entry("w1", one) for one in (listens, starts, listens)]
+    found = [early.complete_entry("w1", entry) for entry in (listens, starts, listens)]
     assert found == [[], [starts, listens], [listens]]
 
 

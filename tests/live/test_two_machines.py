@@ -235,6 +235,7 @@ def test_a_run_ends_soon_after_a_machine_is_unplugged(
     assert result["expectations"][0]["verdict"] == "pass", result["expectations"]
     assert ("interrupted" if interrupt else "it runs on far-jump") in result["live"]["undecided"]
     assert "may be left: far-jump:" in supervisor.messages
+    assert "still running" not in supervisor.messages
     assert not near.docker("ps", "-aq")
     assert simswarm(["live", "down"]) == 0
 
