@@ -471,6 +471,8 @@ def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> str | None:
     from simswarm.swarm.base.errors import FailedPrecondition, NotFound
     from simswarm.swarm.base.words import plural
 
+    if folder.exists:  # A machine that doesn't respond keeps this waiting.
+        print_status(f"stopping the live swarm '{folder.name}'")
     try:
         ended = take_down(folder, keep=keep)
     except (FailedPrecondition, NotFound) as error:

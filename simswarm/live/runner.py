@@ -501,7 +501,13 @@ def take_over_live_swarm(
         raise FailedPrecondition(
             f"the live swarm '{state.name}' doesn't match the scenario: {difference}"
         )
-    world = DockerWorld(state) if record.kind == "docker" else LiveWorld(state)
+    try:
+        world = DockerWorld(state) if record.kind == "docker" else LiveWorld(state)
+    except Unavailable as error:
+        raise Unavailable(
+            f"the live swarm '{state.name}' can't be used: {error.message}; "
+            f"remove it with {state.down_command}"
+        ) from None
     world.supervise(TAKE_OVER_SECONDS)
     return world
 

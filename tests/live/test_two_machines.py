@@ -211,7 +211,7 @@ def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -
     ],
 )
 def test_a_run_ends_soon_after_a_machine_is_unplugged(
-    machines: Machines, swarm: str, interrupt: signal.Signals | None
+    machines: Machines, swarm: str, interrupt: signal.Signals | None, capsys: Any
 ) -> None:
     near, far = machines
     Path("spread.yaml").write_text(SPREAD)
@@ -237,6 +237,9 @@ def test_a_run_ends_soon_after_a_machine_is_unplugged(
     assert "may be left: far-jump:" in supervisor.messages
     assert "still running" not in supervisor.messages
     assert not near.docker("ps", "-aq")
+    assert interrupt or "host fault: host w1 has not responded" in str(result["remarks"])
+    assert simswarm(["live", "run", *words]) == 6
+    assert "remove it with simswarm live down" in " ".join(capsys.readouterr().err.split())
     assert simswarm(["live", "down"]) == 0
 
 

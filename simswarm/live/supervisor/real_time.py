@@ -69,7 +69,7 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
-_CONCLUSIONS = ("expect", "traffic.state", "live.host_fault")
+_CONCLUSIONS = ("expect", "traffic.state", "request.failed", "live.host_fault")
 """The kinds of record that are derived from observations, and so belong at the observed time. If
 they were scheduled like other records, those from the end of a run would be lost.
 """
@@ -470,6 +470,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.fleet.check(now, longest_silence)
                 self._network.step(now)
         except Unavailable as error:
+            self._record_host_fault(error.message)
             raise ObservationLostError(error.message) from None
 
     def _check_host_connections(self, now: Instant) -> None:
