@@ -647,6 +647,17 @@ def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, mon
     assert line in " ".join(out.split())
 
 
+def test_an_interrupted_run_does_not_suggest_changing_its_events(cli, here, monkeypatch):
+    (here / "late.yaml").write_text(
+        "simswarm: 1\nevents: [{at: 1m, crash: w1}]\nexpect: [{converged: {within: 2m}}]\n"
+    )
+    press_ctrl_c_before(monkeypatch, ScenarioRunner, "advance")
+    code, out, _ = cli("run", "late.yaml")
+    assert code == 130
+    assert "never fired" in out
+    assert "may_fail" not in out
+
+
 @pytest.mark.parametrize("kind", ["*", "process.crash", "live.waited"])
 @pytest.mark.slow
 def test_a_trace_as_json_has_the_records_of_its_lines(cli, kind):

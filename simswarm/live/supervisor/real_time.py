@@ -470,7 +470,8 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.fleet.check(now, longest_silence)
                 self._network.step(now)
         except Unavailable as error:
-            self._record_host_fault(error.message)
+            if error.message != self.last_host_fault:  # `_run_until` checks a second time.
+                self._record_host_fault(error.message)
             raise ObservationLostError(error.message) from None
 
     def _check_host_connections(self, now: Instant) -> None:

@@ -70,7 +70,8 @@ def find_unintended_failures(
 ) -> Iterator[UnmetPremise]:
     """Yield an `UnmetPremise` for each failed event that the scenario didn't allow to fail."""
     passed = [checker for checker in checkers if checker.verdict == "pass"]
-    may_be_intended = True
+    # What an interrupted run has left undone is no reason to change the scenario.
+    may_be_intended = not any(checker.interruption for checker in checkers)
     for failure in failures:
         event, number = failure.event, failure.number
         is_allowed = failure.cause == "command" and (
