@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
 from numbers import Integral
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
 
 import numpy as np
 
@@ -17,15 +17,19 @@ from simswarm.analysis.sweep.table import Table
 from simswarm.api import resolve_scenario
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
-from simswarm.runner.executor import create_process_pool
+from simswarm.runner.executor import Workers, connect_to_dask, create_process_pool, get_job_result
 from simswarm.runner.results.journal import Row, lock_directory
-from simswarm.runner.results.run import warn_of_private_files
+from simswarm.runner.results.run import Run, warn_of_private_files
 from simswarm.runner.runner import require_supported_scenario
+from simswarm.runner.user_function import PackedFunction, pack_function
 from simswarm.scenario.grammar import quantities
 from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import ScenarioError
+
+Measure: TypeAlias = str | Callable[[Run], Any] | Mapping[str, Callable[[Run], Any]]
 
 
 @protecting_inputs()
@@ -34,9 +38,10 @@ def sweep(
     seeds: int | str | Iterable[int] | None = None,
     grid: Mapping[str, Iterable[Any]] | None = None,
     *,
-    measure: str | Iterable[str] | None = None,
+    measure: Measure | Iterable[Measure] | None = None,
     set: Mapping[str, Any] | None = None,
     jobs: int | None = None,
+    scheduler: str | None = None,
     out: str | Path | None = None,
 ) -> Table:
     """Run a scenario for every seed and every combination of grid values, in parallel.
@@ -51,11 +56,14 @@ def sweep(
             `40` means seeds 1 to 40. If the scenario has no `sweep` section, the default is 1 to
             100.
         grid: The values to test for each setting, by path: `{"cluster.managers": [3, 5, 7]}`.
-        measure: The metrics to collect: names or kinds of expectations, or the counts
-            `leader_changes`, `term` and `tasks`. The default is every expectation that measures a
-            duration.
+        measure: The metrics to collect: names or kinds of expectations, the counts
+            `leader_changes`, `term` and `tasks`, functions, or a list that combines them.
+            `{NAME: function}` calls the function with each finished `Run`, in a worker process. It
+            returns a number, or None if the run has no value. The default is every expectation that
+            measures a duration.
         set: Settings to override in all runs, by path, as with `--set`.
         jobs: The number of worker processes. The default is one per core.
+        scheduler: The address of a Dask scheduler, whose workers replace the local processes.
         out: A directory for the files that `simswarm sweep --out` writes. An interrupted sweep
             resumes from there. By default, no file is written.
 
@@ -63,9 +71,10 @@ def sweep(
         A `Table` with one row per run.
 
     Raises:
-        ScenarioError: The scenario, a grid value or a measure is invalid.
+        ScenarioError: The scenario, a grid value or a measure is invalid, or a function failed.
         ValueError: `seeds` or `jobs` is invalid, or a grid path has no list of distinct values.
-        FailedPrecondition: `out` contains a different sweep.
+        FailedPrecondition: `out` contains a different sweep, a function can't be pickled, or
+            there are no workers.
         OSError: `out` can't be created, or the sweep would overwrite an input file there.
 
     Example:
@@ -85,35 +94,71 @@ def sweep(
         raise ValueError(f"jobs: expected at least 1, found {jobs}")
     scenario = resolve_scenario(source, set)
     require_supported_scenario(scenario)
-    if isinstance(measure, str):
-        measure = [measure]
+    names, functions = (None, {}) if measure is None else _parse_measures(measure)
     planned = plan(
         scenario,
         None if seeds is None else _parse_seeds(seeds),
         None if grid is None else _parse_grid(scenario, grid),
-        None if measure is None else list(measure),
+        names,
+        functions,
     )
     for note in planned.notes:
         warnings.warn(note, stacklevel=2)
-    rows = _run_sweep(planned, jobs) if out is None else _run_in_directory(Path(out), planned, jobs)
+    with (
+        create_process_pool(jobs, imports_main=False)
+        if scheduler is None
+        else connect_to_dask(scheduler)
+    ) as pool:
+        rows = (
+            _run_sweep(planned, pool)
+            if out is None
+            else _run_in_directory(Path(out), planned, pool)
+        )
     table = planned.build_table(rows)
     return Table(scenario.name, planned.paths, planned.measures, table, scenario, planned.notes)
 
 
-def _run_sweep(planned: Plan, jobs: int | None) -> list[Row]:
-    with create_process_pool(jobs, imports_main=False) as pool:
-        futures = [pool.submit(run_job, job) for job in planned.build_jobs(pool.count)]
-        return [row for future in futures for row in future.result()]
+def _run_sweep(planned: Plan, pool: Workers) -> list[Row]:
+    futures = [pool.submit(run_job, job) for job in planned.build_jobs(pool.count)]
+    return [row for future in futures for row in get_job_result(future)]
 
 
-def _run_in_directory(folder: Path, planned: Plan, jobs: int | None) -> list[Row]:
+def _run_in_directory(folder: Path, planned: Plan, pool: Workers) -> list[Row]:
     warn_of_private_files(planned.file_warnings)
     with lock_directory(folder):
         running = Sweep(planned, folder)
-        with create_process_pool(jobs, imports_main=False) as pool:
-            running.run(pool, pool.count)
+        running.run(pool, pool.count)
         running.write()
     return running.rows
+
+
+def _parse_measures(
+    measure: Measure | Iterable[Measure],
+) -> tuple[list[str], dict[str, PackedFunction]]:
+    """Return the names of all measures in the given order, and the functions among them."""
+    is_list = isinstance(measure, Iterable) and not isinstance(measure, str | Mapping)
+    entries: Any = measure if is_list else [measure]
+    names: list[str] = []
+    functions: dict[str, PackedFunction] = {}
+    for entry in entries:
+        if isinstance(entry, str):
+            names.append(entry)
+            continue
+        own_name = getattr(entry, "__name__", "")
+        unnamed = {own_name if own_name.isidentifier() else "measure": entry}
+        for name, function in (entry if isinstance(entry, Mapping) else unnamed).items():
+            if not (isinstance(name, str) and name and callable(function)):
+                raise ScenarioError(
+                    f"measure: expected a name, a function or {{NAME: function}}, found {entry!r}; "
+                    "combine them in a list, such as ['term', {'mine': function}]"
+                )
+            if name in functions:
+                raise ScenarioError(
+                    f"measure: two functions are named '{name}': write {{NAME: function}} for each"
+                )
+            names.append(name)
+            functions[name] = pack_function(function, f"the measure '{name}'")
+    return names, functions
 
 
 def _parse_seeds(value: int | str | Iterable[int]) -> list[int]:

@@ -47,7 +47,10 @@ class Table:
     """The runs of a sweep, sorted by cell and seed. A cell is one combination of grid values.
 
     `table["seed"]` is a numpy array with one element per run. `table[mask]` is the table of the
-    runs that a boolean array selects. The columns are those of `runs.csv`, and `NAME.censored`:
+    runs that a boolean array selects. Iteration yields one dictionary per run, so
+    `pandas.DataFrame(table)` has one row per run.
+
+    The columns are those of `runs.csv`, and `NAME.censored`:
 
     - each path of the grid: numbers if all its values are numbers, otherwise strings;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
@@ -84,8 +87,12 @@ class Table:
     def __len__(self) -> int:
         return len(self._rows)
 
-    def __iter__(self) -> Iterator[str]:
-        return iter(self.columns)
+    def __iter__(self) -> Iterator[dict[str, Any]]:
+        columns = {name: self._build_column(name).tolist() for name in self.columns}
+        return (dict(zip(columns, row, strict=True)) for row in zip(*columns.values(), strict=True))
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.columns
 
     @overload
     def __getitem__(self, key: str) -> NDArray[Any]: ...
