@@ -24,6 +24,7 @@ from simswarm.scenario.text.files import is_text
 from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Span, parse_duration_argument
+from simswarm.swarm.model.strategies import BUILT_IN, Strategy, StrategyFunction
 
 
 def run(
@@ -32,6 +33,7 @@ def run(
     set: Mapping[str, Any] | None = None,
     *,
     until: Span | None = None,
+    strategy: str | StrategyFunction | None = None,
     shares_objects: bool = True,
 ) -> Run:
     """Simulate a scenario once.
@@ -47,6 +49,8 @@ def run(
             if `source` is a `Scenario`; pass them to `load_scenario` instead.
         until: The simulated time at which the run ends, as a string such as `"90s"` or a number of
             seconds. Defaults to the scenario's end. Not allowed for a scenario with `x-hunt`.
+        strategy: The placement strategy, instead of `cluster.strategy`: `"spread"`, `"binpack"`,
+            `"random"`, or a function `(task, nodes)` that returns one of the nodes.
         shares_objects: If True, the nodes of a large swarm share equal objects to save memory.
 
     Returns:
@@ -57,6 +61,7 @@ def run(
         ScenarioError: The scenario or an override is invalid. The message lists all errors.
         InvalidSpec: The seed is not a non-negative integer.
         Unsupported: The scenario uses a feature that simswarm doesn't support.
+        StrategyError: The strategy raised an exception, or didn't return one of the nodes.
         FormationFailed: The nodes couldn't form a swarm before the start of the scenario.
 
     Example:
@@ -69,6 +74,8 @@ def run(
     """
     seed = None if seed is None else parse_seed(seed)
     scenario = resolve_scenario(source, set)
+    if strategy is not None:
+        scenario = scenario.with_strategy(resolve_strategy(strategy))
     end = None if until is None else parse_duration_argument(until)
     if scenario.hunt is None:
         with plant_scenario_bug(scenario):
@@ -87,7 +94,7 @@ def run(
         finished_run = perform(scenario, seed)
     else:
         raise ScenarioError("a hunt ends by itself: use x-hunt.fault_phase instead of `until`")
-    if _is_file(source) and not set and until is None:
+    if _is_file(source) and not set and until is None and strategy is None:
         finished_run.command = f"simswarm run {shlex.quote(str(source))} --seed {finished_run.seed}"
     return finished_run
 
@@ -101,6 +108,16 @@ def resolve_scenario(source: str | Path | Scenario, set: Mapping[str, Any] | Non
     resolved = find_scenario(str(source)) if _is_file(source) else source
     with attribute_errors_to_call("the argument 'set'"):
         return load_scenario(resolved, set, runnable=True)
+
+
+def resolve_strategy(strategy: str | StrategyFunction) -> Strategy:
+    """Return the strategy for the `strategy` argument of `run`."""
+    if callable(strategy):
+        return Strategy.from_function(strategy)
+    if strategy not in BUILT_IN:
+        expected = f"{', '.join(map(repr, BUILT_IN))} or a function (task, nodes)"
+        raise ScenarioError(f"strategy={strategy!r}: expected {expected}")
+    return Strategy(strategy)
 
 
 def _is_file(source: str | Path | Scenario) -> bool:

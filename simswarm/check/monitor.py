@@ -66,12 +66,15 @@ class _TrackedManager:
 class Monitor:
     """Simulation observer that creates the invariant checkers and dispatches events to them."""
 
-    def __init__(self, clock: Callable[[], Instant], announce: Announce) -> None:
+    def __init__(
+        self, clock: Callable[[], Instant], announce: Announce, *, spreads: bool = True
+    ) -> None:
         """Create all invariants.
 
         Args:
             clock: Returns the nanoseconds since the swarm became ready.
             announce: Called for every recorded violation.
+            spreads: False if the placement strategy isn't `spread`, so that tasks may be uneven.
         """
         self._clock, self._announce = clock, announce
         self._added: list[Invariant] = []
@@ -107,7 +110,7 @@ class Monitor:
             orchestration.DownNodesMissedHeartbeats(history),
         )
         """Invariants that depend on exact times or on the current leader."""
-        self.tasks = self._build_task_invariants(addresses)
+        self.tasks = self._build_task_invariants(addresses, spreads=spreads)
         self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
         self.trust = TrustMonitor(history)
         self.released = AddressesAreReleased(addresses)
@@ -126,7 +129,9 @@ class Monitor:
         for invariant in invariants:
             invariant.announce = self._announce
 
-    def _build_task_invariants(self, addresses: AddressesAreUnique) -> tuple[HistoryInvariant, ...]:
+    def _build_task_invariants(
+        self, addresses: AddressesAreUnique, *, spreads: bool
+    ) -> tuple[HistoryInvariant, ...]:
         history = self._history
         return (
             StatesOnlyMoveForward(history),
@@ -135,7 +140,7 @@ class Monitor:
             placement.ReservationsFitNodeCapacity(history),
             placement.PlacementConstraintsAreMet(history),
             placement.TasksGoToEligibleNodes(history),
-            TasksAreSpreadEvenly(history),
+            *([TasksAreSpreadEvenly(history)] if spreads else []),
             orchestration.TasksKeepNodeAndSpec(history),
             orchestration.VersionsOnlyIncrease(history),
             orchestration.RunningTasksAreNotDeleted(history),

@@ -23,6 +23,7 @@ from simswarm.cli.exits import (
 from simswarm.cli.latest import remember_run
 from simswarm.cli.progress import show_simulation_progress, show_spinner
 from simswarm.cli.state import print_detail, print_status, state
+from simswarm.cli.strategy import STRATEGY, apply_strategy_option
 from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
@@ -106,6 +107,7 @@ def run(
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    strategy: STRATEGY = None,
     until: UNTIL = None,
     out: OUT = None,
     trace: TRACE = None,
@@ -129,6 +131,7 @@ def run(
 
     changes = build_overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), changes, runnable=True)
+    scenario = apply_strategy_option(scenario, strategy)
     meta: dict[str, Any] = {"settings": redact_secret_options(set, None)[0]}
     if fork_at is not None:
         from simswarm.runner.fork import fork_scenario
@@ -141,7 +144,7 @@ def run(
         raise InvalidUsage("--with needs --fork-at, which sets the time of the event")
     end = None if until is None else parse_duration_option(until, "--until")
     _prepare_output(out, trace)
-    options = {"--until": until, "--fork-at": fork_at, "--with": with_}
+    options = {"--strategy": strategy, "--until": until, "--fork-at": fork_at, "--with": with_}
     arguments = build_rerun_arguments(file, set, env, env_file, options)
     try:
         finished_run = run_with_progress(scenario, seed, end, predict=predict, verify=verify)
@@ -322,7 +325,7 @@ def run_with_progress(
     from simswarm.hunt.planting import plant_scenario_bug
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
-    from simswarm.swarm.base.errors import ScenarioError, Unsupported
+    from simswarm.swarm.base.errors import ScenarioError, StrategyError, Unsupported
 
     if with_header:
         show.print_header(scenario, scenario.seed if seed is None else seed, predict=predict)
@@ -360,7 +363,7 @@ def run_with_progress(
         if finished_run is None:
             print_status(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
         raise RunStoppedEarly(finished_run or _end_run_early(runner)) from None
-    except (ScenarioError, Unsupported, FormationFailed):
+    except (ScenarioError, StrategyError, Unsupported, FormationFailed):
         raise
     except Exception as error:
         raise _translate_crash(scenario, runner, error) from error

@@ -112,6 +112,7 @@ def _build_node_config(cluster: Cluster, machine: Machine) -> NodeConfig:
         gossip=cluster.gossip,
         lifeguard=cluster.lifeguard,
         long_timer_speedup=timers.speedup,
+        strategy=cluster.strategy,
     )
 
 

@@ -61,6 +61,7 @@ from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Uns
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, parse_duration_argument
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import Task
+from simswarm.swarm.model.strategies import StrategyFunction
 from simswarm.worlds.sim.machine.engine import Fate
 
 COMMAND_LIMIT: Duration = 120 * SECOND
@@ -116,6 +117,8 @@ class Cluster:
             "5s"}}`.
         begin: Pass `"converged"` to wait until all tasks of the stack run and listen. Time 0 is
             then that moment.
+        strategy: The placement strategy: `"spread"`, `"binpack"`, `"random"`, or a function
+            `(task, nodes)` that returns one of the nodes.
         **cluster: Other keys of a scenario's `cluster` section, such as `zones`, `nodes` or `raft`
             (see `docs/reference/scenario-format.md`). With `formed=False`, the machines boot but no
             swarm exists: create it yourself with `docker("--host m1 swarm init")` and `swarm join`.
@@ -153,10 +156,12 @@ class Cluster:
         env: Mapping[str, Any] | None = None,
         images: Mapping[str, Any] | None = None,
         begin: Literal["converged"] | None = None,
+        strategy: str | StrategyFunction = "spread",
         **cluster: Any,
     ) -> None:
         self.seed = parse_seed(seed)
         """The seed of all random choices."""
+        cluster["strategy"] = strategy
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         if cluster.get("names") is not None and (managers, workers) == (3, 3):
             # The default counts would conflict with the names.
@@ -606,7 +611,8 @@ class Cluster:
         Returns:
             The finished run, and a boolean that is True if its digest equals this swarm's digest.
         """
-        replayed = play(load_scenario(text), views=True, shares_objects=self._shares_objects)
+        scenario = load_scenario(text).with_strategy(self._runner.scenario.cluster.strategy)
+        replayed = play(scenario, views=True, shares_objects=self._shares_objects)
         return replayed, replayed.digest == self.digest
 
     # ── state ────────────────────────────────────────────────────────────────────────────────

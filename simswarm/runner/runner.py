@@ -90,7 +90,7 @@ from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import ScenarioError, SimswarmError
+from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
@@ -143,6 +143,7 @@ def require_supported_scenario(scenario: Scenario, planted: str | None = None) -
 
     Raises:
         ScenarioError: the scenario is a hunt, or names a bug that isn't planted.
+        StrategyError: the scenario names a placement function that the user hasn't passed.
     """
     name, commands = scenario.file or scenario.name, "simswarm run, replay, view and shrink"
     if scenario.hunt is not None:
@@ -153,6 +154,13 @@ def require_supported_scenario(scenario: Scenario, planted: str | None = None) -
     if scenario.x_mutant not in (None, planted):
         raise ScenarioError(
             f"{name} has a planted bug (x-mutant), which isn't supported here; use {commands}"
+        )
+    strategy = scenario.cluster.strategy
+    if strategy.is_custom and strategy.function is None:
+        function = strategy.name if strategy.name.isidentifier() else "FUNCTION"
+        raise StrategyError(
+            f"this run needs the placement function {strategy.name}, but scenarios and bundles "
+            f"contain no code; pass it with --strategy FILE:{function} (in Python: strategy=)"
         )
 
 

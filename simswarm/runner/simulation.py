@@ -110,7 +110,10 @@ class Simulation:
         self._lost_tasks: set[str] = set()
         """The ids of the tasks that have an `update.stuck` record."""
         self._image_steps = ImageSteps()
-        self._monitor = Monitor(self.uptime, self._on_violation) if checks_invariants else None
+        spreads = scenario.cluster.strategy.is_spread
+        self._monitor = (
+            Monitor(self.uptime, self._on_violation, spreads=spreads) if checks_invariants else None
+        )
         commits = self._monitor.commits if self._monitor else CommitTracker()
         self._observer = self._monitor or commits
         self._is_followed = commits.stream.is_tracking

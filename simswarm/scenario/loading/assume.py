@@ -42,7 +42,8 @@ def apply_assumed_settings(scenario: Scenario, settings: Sequence[Setting]) -> S
     )
     assumed = (*scenario.assumed, *added)
     update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
-    return scenario.model_copy(update=update)
+    # `data` has only the name of a user's function.
+    return scenario.model_copy(update=update).with_strategy(scenario.cluster.strategy)
 
 
 def without_assumed_settings(data: dict[str, Any]) -> dict[str, Any]:

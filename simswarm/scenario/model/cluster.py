@@ -18,6 +18,7 @@ from pydantic import (
 )
 
 from simswarm.docker.compose.client import ClientChoice
+from simswarm.files.problems import did_you_mean
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -61,6 +62,7 @@ from simswarm.swarm.model import defaults
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
 from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
+from simswarm.swarm.model.strategies import BUILT_IN, SPREAD, Strategy
 from simswarm.swarm.model.versions import DEFAULT_ENGINE, get_version_rules, release, version
 from simswarm.swarm.pki.certificates import MIN_NODE_LIFETIME, NODE_LIFETIME
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
@@ -317,6 +319,31 @@ ClientField = Annotated[
 ]
 
 
+def _parse_strategy(value: object) -> Strategy:
+    """Parse a built-in strategy's name, `{function: NAME}`, or a function. Never import code."""
+    match value:
+        case str() if value in BUILT_IN:
+            return Strategy(value)
+        case {"function": str(name), **others} if name and name.isprintable() and not others:
+            return Strategy(name, is_custom=True)
+        case _ if callable(value):
+            return Strategy.from_function(value)
+    hint = did_you_mean(str(value), BUILT_IN) or (
+        f"use one of {', '.join(BUILT_IN)}, or pass a function: --strategy FILE:FUNCTION"
+    )
+    raise invalid("E103", f"{describe_value(value)} is not a placement strategy", hint)
+
+
+StrategyField = Annotated[
+    Strategy,
+    CustomSyntax(
+        _parse_strategy,
+        lambda strategy: {"function": strategy.name} if strategy.is_custom else strategy.name,
+        {"anyOf": [{"enum": list(BUILT_IN)}, {"type": "object", "required": ["function"]}]},
+    ),
+]
+
+
 class Cluster(FrozenModel):
     """The configuration of the swarm at the start of the run."""
 
@@ -337,6 +364,9 @@ class Cluster(FrozenModel):
     raft: RaftTuning = RaftTuning()
     dispatcher_heartbeat: Annotated[Span, Field(ge=100_000_000)] = defaults.HEARTBEAT_PERIOD
     task_history: Count = defaults.TASK_HISTORY_LIMIT
+    strategy: StrategyField = SPREAD
+    """How the scheduler chooses among the eligible nodes: `spread` as in Docker, `binpack` or
+    `random`. `{function: NAME}` records that the run needs `--strategy FILE:NAME`."""
     long_timers: LongTimers | None = None
     address_pool: AddressPool = defaults.ADDRESS_POOL
     """The address pool from which networks get their subnets."""

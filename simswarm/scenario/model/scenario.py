@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import ConfigDict, Field
 
@@ -37,6 +37,7 @@ from simswarm.scenario.model.origin import SourceLocatedModel
 from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.model.strategies import Strategy
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
@@ -242,6 +243,17 @@ class Scenario(SourceLocatedModel):
     def document(self) -> Document:
         """The parsed YAML of a hunt file, for error positions; empty for other scenarios."""
         return self._origin.document or Document("", self.file or "scenario")
+
+    def with_strategy(self, strategy: Strategy) -> Self:
+        """Return a copy with another placement strategy.
+
+        Args:
+            strategy: The strategy, such as `cluster.strategy` of another scenario.
+        """
+        if strategy == self.cluster.strategy:
+            return self
+        cluster = self.cluster.model_copy(update={"strategy": strategy})
+        return self.model_copy(update={"cluster": cluster})
 
     def event(self, id: str) -> Event | None:
         """Return the event with the given id, or None if there is no such event.

@@ -8,6 +8,7 @@
     RemoteProtocolError                  the receiver drops the message and counts it
     StorageCorrupt                       an operator repairs or replaces the node
     ScenarioError                        the author corrects the scenario file
+    StrategyError                        the user corrects or passes the placement function
     Unsupported                          simswarm doesn't support this yet
 
 Handlers of messages return or record errors. They never raise an exception, whatever a peer sends.
@@ -17,6 +18,8 @@ and of Raft, which swarmkit returns without a code.
 """
 
 from __future__ import annotations
+
+import traceback
 
 
 class SimswarmError(Exception):
@@ -176,6 +179,27 @@ class ScenarioError(SimswarmError):
     """A scenario is invalid."""
 
     code = "invalid argument"
+
+
+class StrategyError(SimswarmError):
+    """A user's placement strategy is missing, raised an exception, or returned a wrong value."""
+
+    code = "failed precondition"
+
+    @classmethod
+    def from_exception(cls, subject: str, error: BaseException, own_frames: int) -> StrategyError:
+        """Create the error for an exception in the user's code.
+
+        The message contains the traceback, so that it is also available in other processes.
+
+        Args:
+            subject: The description of what has failed.
+            error: The exception.
+            own_frames: The number of simswarm's frames at the top of the traceback, to leave out.
+        """
+        report = traceback.TracebackException.from_exception(error)
+        del report.stack[:own_frames]
+        return cls(f"{subject}:\n{''.join(report.format()).rstrip()}")
 
 
 class PrivateFileWarning(UserWarning):

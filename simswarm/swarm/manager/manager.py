@@ -428,6 +428,7 @@ class Manager:
             self._rules,
             led_before=self._leadership_count,
             long_timer_speedup=self._config.long_timer_speedup,
+            strategy=self._config.strategy,
         )
         self._leadership_count += 1
         self._loops = loops = self.create_loops(leadership)

@@ -31,6 +31,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.defaults import MAX_CHANGES_PER_TRANSACTION, MAX_PROPOSAL_BYTES
+from simswarm.swarm.model.strategies import SPREAD, Strategy
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.swarm.store import Change, NamedWrite, Outcome, Store, Tx, Write
 
@@ -106,6 +107,7 @@ class Leadership(NamedTuple):
     """Number of earlier terms in which this process was the leader."""
     long_timer_speedup: int = 1
     """The factor by which long timers, such as key rotation, are shortened. See `NodeConfig`."""
+    strategy: Strategy = SPREAD
 
 
 class ControlLoop:

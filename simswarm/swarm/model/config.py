@@ -22,6 +22,7 @@ from simswarm.swarm.model.defaults import (
 )
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
+from simswarm.swarm.model.strategies import SPREAD, Strategy
 
 
 class RaftSettings(Value, frozen=True):
@@ -91,6 +92,8 @@ class NodeConfig(Value, frozen=True):
 
     These are certificate renewal, gossip key rotation, and the orphaning of a down node's tasks.
     """
+    strategy: Strategy = SPREAD
+    """The placement strategy that this node uses whenever it is the leader."""
 
     def with_cluster(self, spec: ClusterSpec) -> NodeConfig:
         """Return the settings for creating a swarm with this spec."""

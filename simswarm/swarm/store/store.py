@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from simswarm.swarm.base.errors import SimswarmError
+from simswarm.swarm.base.errors import SimswarmError, StrategyError
 from simswarm.swarm.base.time import Instant, Now
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
@@ -216,6 +216,8 @@ class Store:
             tx = Tx(self._tables, self._proposer.commit_index(), now)
             try:
                 write(tx)
+            except StrategyError:
+                raise  # It ends the run, whereas other errors only refuse this write.
             except SimswarmError as error:
                 self._notify_owner(write, owner, Outcome(error, self.index))
                 continue

@@ -5,7 +5,8 @@ first, then each node's filter results and rank are recorded. The scheduler is d
 this is exactly what it saw.
 
     filters   in order; a node counts for the first one that it fails
-    ranks     recent failures (if 5 or more), active tasks of the service, all active tasks
+    ranks     recent failures (if 5 or more), active tasks of the service, all active tasks;
+              only `spread` ranks nodes and obeys placement preferences
 
 The time of the decision is determined in `analysis/explain.py`.
 """
@@ -23,7 +24,8 @@ from simswarm.swarm.manager.scheduler.nodeinfo import (
     NodeInfo,
     get_service_version_key,
 )
-from simswarm.swarm.manager.scheduler.spread import GroupPlacement, parse_preference_levels
+from simswarm.swarm.manager.scheduler.placement import place_group
+from simswarm.swarm.manager.scheduler.spread import parse_preference_levels
 from simswarm.swarm.manager.scheduler.tracker import (
     Tracker,
     get_group_key,
@@ -32,6 +34,7 @@ from simswarm.swarm.manager.scheduler.tracker import (
 )
 from simswarm.swarm.model.constraints import get_label_value, parse_label_key
 from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.swarm.model.strategies import SPREAD, Strategy
 from simswarm.swarm.store import Store
 
 
@@ -70,6 +73,7 @@ class Decision(NamedTuple):
     """The message in the task's status if no node is suitable."""
     preassigned: bool
     """True if the task was created for a specific node, so that only that node was checked."""
+    strategy: Strategy = SPREAD
 
     def describe(self) -> str:
         """Return how many nodes were eligible, and why the chosen node was preferred."""
@@ -80,6 +84,8 @@ class Decision(NamedTuple):
         if chosen is None:
             return count
         others = [candidate for candidate in eligible if not candidate.chosen]
+        if not self.strategy.is_spread and not self.preassigned:
+            return f"{count}, and the strategy {self.strategy.name} chose {chosen.node}"
         if not others:
             return f"{count}, so there was no alternative"
         if not self.preferences:
@@ -108,12 +114,20 @@ def _describe_deciding_rank(chosen: Candidate, others: list[Candidate]) -> str:
     return f"was chosen at random from the {len(others) + 1} with the fewest tasks"
 
 
-def explain_placement(tracker: Tracker, task: Task, chosen: NodeInfo, now: Instant) -> Decision:
+def explain_placement(
+    tracker: Tracker, task: Task, chosen: NodeInfo, now: Instant, strategy: Strategy
+) -> Decision:
     """Compare the chosen node with all others, just before the scheduler places a task on it."""
-    return _DecisionRecorder(tracker, task, now).decide(list(tracker.nodes()), chosen)
+    return _DecisionRecorder(tracker, task, now, strategy).decide(list(tracker.nodes()), chosen)
 
 
-def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = None) -> Decision:
+def explain(
+    store: Store,
+    task: Task,
+    now: Instant,
+    scheduler: Tracker | None = None,
+    strategy: Strategy = SPREAD,
+) -> Decision:
     """Repeat the scheduler's decision about a waiting task.
 
     Args:
@@ -121,12 +135,13 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
         task: A task in that state that is PENDING, with or without a node.
         now: Monotonic time, as used for recorded failures.
         scheduler: The scheduler's own tracker, for failures that the store doesn't contain.
+        strategy: The scheduler's placement strategy.
     """
     tracker = Tracker()
     tracker.load(store, now)
     if scheduler is not None:
         tracker.copy_failures(scheduler)
-    recorder = _DecisionRecorder(tracker, task, now)
+    recorder = _DecisionRecorder(tracker, task, now, strategy)
     # The scheduler confirms preassigned tasks first, and they take up room on their nodes.
     for other in list(tracker.pending.values()):
         if other.id == task.id:
@@ -142,7 +157,7 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
     for key in sorted(tracker.groups, key=group_sort_key):
         waiting = sorted(tracker.groups[key].values(), key=slot_sort_key)
         pipeline = FilterPipeline(tracker.volumes)
-        GroupPlacement(pipeline, waiting, recorder.assign, now).place(tracker)
+        place_group(strategy, tracker, pipeline, waiting, recorder.assign, now)
         if recorder.decision is not None:
             return recorder.decision
         if key == get_group_key(task):
@@ -157,7 +172,9 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
 class _DecisionRecorder:
     """Simulates the scheduler's placements, and records the scheduling decision for one task."""
 
-    def __init__(self, tracker: Tracker, task: Task, now: Instant) -> None:
+    def __init__(self, tracker: Tracker, task: Task, now: Instant, strategy: Strategy) -> None:
+        self._strategy = strategy
+        self._preferences = task.spec.placement.preferences if strategy.is_spread else ()
         self._tracker = tracker
         self._task = task
         self._now = now
@@ -182,20 +199,20 @@ class _DecisionRecorder:
         if preassigned and candidates and not candidates[0].fits:
             failed = applicable[candidates[0].passed.index(False)]
             reason = failed.explain(1)
-        preferences = tuple(filter(parse_label_key, task.spec.placement.preferences))
+        preferences = tuple(filter(parse_label_key, self._preferences))
         names = tuple(filter.name for filter in applicable)
-        return Decision(names, preferences, tuple(candidates), reason, preassigned)
+        return Decision(names, preferences, tuple(candidates), reason, preassigned, self._strategy)
 
     def _build_candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
         failures = info.count_recent_failures(get_service_version_key(self._task), self._now)
-        levels = parse_preference_levels(self._task.spec.placement.preferences)
+        levels = parse_preference_levels(self._preferences)
         return Candidate(
             node=info.node.name,
             passed=tuple(filter.passes(info) for filter in applicable),
             preference_values=tuple(
                 get_label_value(subject, key, info.node) for subject, key in levels
             ),
-            failures=failures if failures >= MAX_FAILURES else 0,
+            failures=failures if failures >= MAX_FAILURES and self._strategy.is_spread else 0,
             service_tasks=info.count_active_tasks(self._task.service_id),
             all_tasks=info.active,
             chosen=chosen,

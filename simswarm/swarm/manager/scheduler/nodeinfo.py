@@ -141,6 +141,10 @@ class NodeInfo:
         """Return the number of active tasks of a service on this node."""
         return self.active_by_service.get(service_id, 0)
 
+    def list_active_tasks(self) -> list[Task]:
+        """Return the active tasks of all services on this node."""
+        return [task for task in self.tasks.values() if _is_task_active(task)]
+
     def record_failure(self, task: Task, now: Instant) -> None:
         """Record that a task placed here by the scheduler failed or was rejected."""
         if now - self._cleaned_at >= FAILURE_WINDOW:

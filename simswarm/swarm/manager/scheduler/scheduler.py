@@ -31,7 +31,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.scheduler.explain import Decision, explain, explain_placement
 from simswarm.swarm.manager.scheduler.filters import FilterPipeline
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
-from simswarm.swarm.manager.scheduler.spread import GroupPlacement
+from simswarm.swarm.manager.scheduler.placement import place_group
 from simswarm.swarm.manager.scheduler.tracker import (
     GroupKey,
     Tracker,
@@ -60,6 +60,7 @@ class Scheduler(StagedLoop):
 
     def __init__(self, leadership: Leadership) -> None:
         super().__init__(leadership)
+        self._strategy = leadership.strategy
         self._tracker = Tracker()
         self._pipeline = FilterPipeline(self._tracker.volumes)
         self._tick_required = False
@@ -126,7 +127,9 @@ class Scheduler(StagedLoop):
     def assign(self, task: Task, info: NodeInfo) -> None:
         """Assign a task to a node in the current transaction."""
         if self._tracker.node_count <= MAX_COMPARED_NODES:
-            decision = explain_placement(self._tracker, task, info, self._out.now.mono)
+            decision = explain_placement(
+                self._tracker, task, info, self._out.now.mono, self._strategy
+            )
             self._out.observe(
                 "scheduler.choice",
                 task=task.id,
@@ -141,7 +144,7 @@ class Scheduler(StagedLoop):
 
     def explain(self, task: Task) -> Decision:
         """Return the decision that the scheduler would make for a pending task now."""
-        return explain(self._store, task, self._out.now.mono, self._tracker)
+        return explain(self._store, task, self._out.now.mono, self._tracker, self._strategy)
 
     def check_invariants(self) -> None:
         """Check the counters of all nodes."""
@@ -232,8 +235,9 @@ class Scheduler(StagedLoop):
             return True
         capacity = batch.capacity_for(next(iter(group.values())))
         chosen = nsmallest(capacity, group.values(), key=slot_sort_key)
-        placement = GroupPlacement(self._pipeline, chosen, self.assign, self._out.now.mono)
-        unplaced = placement.place(self._tracker)
+        unplaced = place_group(
+            self._strategy, self._tracker, self._pipeline, chosen, self.assign, self._out.now.mono
+        )
         if not unplaced:
             return key not in self._tracker.groups
         explanation = self._pipeline.explain()

@@ -1,0 +1,54 @@
+"""Loads the function that `--strategy FILE:FUNCTION` names.
+
+Invariant: the argument comes from the user's command line, never from a scenario or a bundle.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from types import ModuleType
+
+from simswarm.files.problems import did_you_mean
+from simswarm.swarm.base.errors import StrategyError
+from simswarm.swarm.model.strategies import BUILT_IN, Strategy
+
+
+def load_strategy(source: str) -> Strategy:
+    """Execute the Python file of `FILE:FUNCTION`, and return its function as a strategy.
+
+    The file can import the modules in its directory. It isn't importable itself, so its functions
+    are sent to worker processes by value.
+
+    Raises:
+        StrategyError: The file can't be read, raises an exception, or has no such function.
+    """
+    option = f"--strategy {source}"
+    file, _, name = source.rpartition(":")
+    if source in BUILT_IN:
+        raise StrategyError(f"{option}: this one is built in; use --set cluster.strategy={source}")
+    if not file or not name.isidentifier():
+        raise StrategyError(f"{option}: expected FILE:FUNCTION, such as mine.py:tightest_fit")
+    path = Path(file).absolute()
+    try:
+        text = path.read_bytes()
+    except OSError as error:
+        raise StrategyError(f"{option}: can't read {file}: {error.strerror}") from None
+    if str(path.parent) not in sys.path:
+        sys.path.append(str(path.parent))
+    module = ModuleType("__strategy__")
+    module.__file__ = str(path)
+    sys.modules[module.__name__] = module  # `dataclass` looks up the module of a new class.
+    try:
+        exec(compile(text, path, "exec", dont_inherit=True), vars(module))
+    except (Exception, SystemExit) as error:
+        subject = f"{option}: the file can't be loaded"
+        raise StrategyError.from_exception(subject, error, own_frames=1) from error
+    finally:
+        del sys.modules[module.__name__]
+    function = getattr(module, name, None)
+    if not callable(function):
+        names = [key for key, value in vars(module).items() if callable(value)]
+        hint = did_you_mean(name, names) or f"define it as `def {name}(task, nodes)`"
+        raise StrategyError(f"{option}: {file} has no function '{name}'; {hint}")
+    return Strategy(name, True, function, f"{path}:{name}")
