@@ -74,7 +74,11 @@ AT = Annotated[
 
 OUT = Annotated[
     Path | None,
-    typer.Option(metavar="PATH", help="The path of the output files, without a file extension."),
+    typer.Option(
+        metavar="PATH",
+        help="The file to write: NAME.pdf, .png, .svg or .csv. A name without a suffix gives "
+        "PNG, SVG and CSV.",
+    ),
 ]
 
 
@@ -91,9 +95,15 @@ def plot(
 
     Example:
         simswarm plot last
-        simswarm plot last --kind requests --out requests
+        simswarm plot last --kind requests --out requests.pdf
         simswarm plot last --by cluster.managers
     """
+    from simswarm.report.figure import list_default_files, list_figure_files
+
+    try:
+        files = None if out is None else list_figure_files(out)
+    except InvalidSpec as error:
+        raise InvalidUsage(f"--out {error.message}") from error
     if str(source) == "last" and not source.exists():
         needs_sweep = kind in SWEEP_KINDS or metric is not None or by is not None
         source = find_latest(sweeps=needs_sweep or kind not in RUN_KINDS, runs=not needs_sweep)
@@ -113,11 +123,11 @@ def plot(
         register_input_files(source / "summary.csv")  # not read, but a part of the sweep
         metric, drawing = _plot_sweep(source, chosen, metric, by)
         # the name comes from the sweep's table, and must not escape its directory
-        target = out or source / (re.sub(r"[^\w -]", "_", metric) + f"-{chosen}")
+        stem = source / (re.sub(r"[^\w -]", "_", metric) + f"-{chosen}")
     else:
         drawing = _plot_topology(source) if chosen == "topology" else _plot_run(source, chosen, at)
-        target = out or source.with_name(f"{source.stem}-{chosen}")
-    paths = [str(path) for path in drawing.save(target)]
+        stem = source.with_name(f"{source.stem}-{chosen}")
+    paths = [str(path) for path in drawing.write_files(files or list_default_files(stem))]
     print_result({"files": paths}, lambda: put(*paths))
 
 

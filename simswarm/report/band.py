@@ -2,7 +2,7 @@
 
 A quantile has no value if it depends on a censored run. The line or the band then has a gap. The
 numbers of censored runs (`> 55 s`) and of runs without a value are shown above the plot, where they
-hide no data.
+hide no data. On the caller's axes, where a title may follow, they are in the legend instead.
 
 Categories have no order, so no line or band joins them. A value that the band joins to no neighbor
 gets a range mark instead.
@@ -15,19 +15,20 @@ from itertools import pairwise
 from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
 
-from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure, wrap_legend_labels
+from simswarm.report.canvas import Canvas, measure_text
+from simswarm.report.figure import Cell, Drawing
 from simswarm.report.sample import (
     ALL_RUNS,
     Limit,
     Sample,
     build_censoring_notes,
     compute_axis_maximum,
+    draw_limits,
 )
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
 
 Curve = Mapping[str, Sample]
 """Maps each value of the swept parameter (as a string) to the measurements for that value."""
@@ -49,7 +50,8 @@ AXIS_MARGINS = 70
 """The total room for labels to the left of the first tick and to the right of the last."""
 LABEL_GAP = 4
 """The smallest gap between two horizontal tick labels, in points."""
-MAX_VERTICAL_LABELS = 30
+VERTICAL_LABEL_WIDTH = 14
+"""The room that a vertical tick label needs, in points."""
 
 
 def plot_percentile_band(
@@ -60,6 +62,8 @@ def plot_percentile_band(
     limits: Sequence[Limit] = (),
     *,
     is_categorical: bool = False,
+    notes: Sequence[str] = (),
+    ax: Axes | None = None,
 ) -> Drawing:
     """Plot a median line and a percentile band for each curve.
 
@@ -70,67 +74,67 @@ def plot_percentile_band(
         curves: Maps each legend label to its data.
         limits: Values to mark with horizontal lines.
         is_categorical: If True, the values are not joined, even if they are numbers.
+        notes: Lines to add to the legend.
+        ax: The axes to draw on, instead of a new figure.
     """
-    figure, axes = new_figure(title)
+    canvas = Canvas(title, ax)
+    axes = canvas.axes
     values = list(dict.fromkeys(value for curve in curves.values() for value in curve))
     scale = None if is_categorical else _place_on_scale(values)
-    if scale is not None and _do_labels_fit(scale):
+    if scale is not None and _do_labels_fit(canvas, scale):
         places = scale
     else:
         places = {value: float(place) for place, value in enumerate(scale or values)}
         parameter += " (not to scale)" if scale else ""
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
+    bottom = 1.15 * min([0.0, *(value for sample in samples for value in sample.reached)])
+    canvas.notes += [LEGEND_TITLE, *build_censoring_notes(samples)]
     rows: list[dict[str, Cell]] = []
     note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
-        _draw_ranges(axes, number, points, is_ordered=scale is not None)
-        _draw_medians(axes, name, number, points, top, is_ordered=scale is not None)
-        for notes_on_line in _arrange_notes(points, places):
-            _annotate_unknown_runs(axes, number, notes_on_line, note_lines)
-            note_lines += 1
+        colour, dash = canvas.choose_line_style(number)
+        _draw_ranges(axes, colour, points, is_ordered=scale is not None)
+        _draw_medians(axes, name, (colour, "none" if scale is None else dash), points, top)
+        if canvas.is_own_figure:
+            for notes_on_line in _arrange_notes(points, places):
+                _annotate_unknown_runs(axes, colour, notes_on_line, note_lines)
+                note_lines += 1
+        else:
+            canvas.notes += _list_unknown_runs(name, curve)
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
-    axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
-    for limit in limits:
-        axes.axhline(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
-    _draw_x_axis(figure, axes, parameter, places)
-    axes.set(ylabel=unit, ylim=(0, top))
-    axes.grid(alpha=0.3)
-    notes = build_censoring_notes(samples)
+    if note_lines:
+        axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
+        canvas.grow(0.19 * note_lines)
+    draw_limits(axes, limits, top, is_vertical=False)
+    # Unlike fixed limits, data limits leave room for other plots on the same or on shared axes.
+    axes.update_datalim([(position, y) for position in places.values() for y in (bottom, top)])
+    axes.set(ylabel=unit, ymargin=0)
+    _draw_x_axis(canvas, parameter, places)
+    canvas.add_grid()
     if any(0 < sample.size < MIN_RUNS_FOR_INTERVAL for sample in samples):
-        notes.append(
+        canvas.notes.append(
             f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
         )
-    figure.legend(
-        *axes.get_legend_handles_labels(),
-        title="\n".join([LEGEND_TITLE, *notes]),
-        title_fontsize=9,
-        alignment="left",
-        frameon=False,
-        fontsize=9,
-        loc="outside lower left",
-    )
-    figure.set_figheight(
-        figure.get_figheight() + 0.19 * (wrap_legend_labels(figure) + len(notes) + note_lines)
-    )
-    return Drawing(figure, (*COUNTS, *QUANTILES), rows)
+    canvas.notes += notes
+    canvas.add_bottom_legend()
+    return canvas.finish((*COUNTS, *QUANTILES), rows)
 
 
-def _draw_x_axis(figure: Figure, axes: Axes, parameter: str, places: Mapping[str, float]) -> None:
+def _draw_x_axis(canvas: Canvas, parameter: str, places: Mapping[str, float]) -> None:
+    axes = canvas.axes
     label = parameter
     if _is_logarithmic(places):
         axes.set_xscale("log")
-        axes.minorticks_off()
+        axes.xaxis.minorticks_off()
         label += " (logarithmic scale)"
-    # Matplotlib would otherwise fit the axis to the values that have measurements.
-    axes.update_datalim([(position, 0) for position in places.values()])
-    if _do_labels_fit(places):
+    if _do_labels_fit(canvas, places):
         axes.set_xticks(list(places.values()), list(places))
     else:
-        step = ceil(len(places) / MAX_VERTICAL_LABELS)
+        step = ceil(len(places) * VERTICAL_LABEL_WIDTH / _get_axis_width(canvas))
         axes.set_xticks(list(places.values())[::step], list(places)[::step], rotation=90)
-        figure.set_figheight(figure.get_figheight() + max(map(_measure_label, places)) / 72)
+        canvas.grow(max(map(_measure_label, places)) / 72)
     axes.set(xlabel=label, xmargin=0.08)
 
 
@@ -138,14 +142,19 @@ def _is_logarithmic(places: Mapping[str, float]) -> bool:
     return 0 < LOG_RATIO * min(places.values()) <= max(places.values())
 
 
-def _do_labels_fit(places: Mapping[str, float]) -> bool:
+def _get_axis_width(canvas: Canvas) -> float:
+    """Return the distance between the first and the last tick in points, without the margins."""
+    return AXIS_WIDTH if canvas.is_own_figure else 0.85 * canvas.width
+
+
+def _do_labels_fit(canvas: Canvas, places: Mapping[str, float]) -> bool:
     """Return True if horizontal labels at these ascending positions don't overlap."""
     positions = list(places.values())
     if _is_logarithmic(places):
         positions = [log(position) for position in positions]
     widths = [_measure_label(label) for label in places]
     # The outer labels may extend beyond the axis, which then becomes shorter.
-    available = min(AXIS_WIDTH, AXIS_WIDTH + AXIS_MARGINS - (widths[0] + widths[-1]) / 2)
+    available = _get_axis_width(canvas) + min(0, AXIS_MARGINS - (widths[0] + widths[-1]) / 2)
     for (left, left_width), (right, right_width) in pairwise(zip(positions, widths, strict=True)):
         distance = available * (right - left) / (positions[-1] - positions[0])
         if distance < (left_width + right_width) / 2 + LABEL_GAP:
@@ -155,12 +164,10 @@ def _do_labels_fit(places: Mapping[str, float]) -> bool:
 
 def _measure_label(label: str, font_size: float | None = None) -> float:
     """Return the width of a label in points, by default in the font size of a tick label."""
+    from matplotlib import rcParams
     from matplotlib.font_manager import FontProperties
-    from matplotlib.textpath import text_to_path
 
-    font = FontProperties(size=font_size)
-    width, _, _ = text_to_path.get_text_width_height_descent(label, font, ismath=False)
-    return width
+    return measure_text(label, FontProperties(size=font_size or rcParams["xtick.labelsize"]))
 
 
 def _compute_quantiles(points: Mapping[float, Sample], share: float) -> list[float]:
@@ -170,10 +177,9 @@ def _compute_quantiles(points: Mapping[float, Sample], share: float) -> list[flo
 
 
 def _draw_ranges(
-    axes: Axes, number: int, points: Mapping[float, Sample], *, is_ordered: bool
+    axes: Axes, colour: str, points: Mapping[float, Sample], *, is_ordered: bool
 ) -> None:
     """Shade the 10th to 90th percentile: as a band between neighbors, and otherwise as a mark."""
-    colour, _ = get_line_style(number)
     lows, highs = _compute_quantiles(points, 0.1), _compute_quantiles(points, 0.9)
     if is_ordered:
         axes.fill_between(list(points), lows, highs, color=colour, alpha=0.15, lw=0)
@@ -195,20 +201,14 @@ def _draw_ranges(
 
 
 def _draw_medians(
-    axes: Axes,
-    name: str,
-    number: int,
-    points: Mapping[float, Sample],
-    top: float,
-    *,
-    is_ordered: bool,
+    axes: Axes, name: str, style: tuple[str, str], points: Mapping[float, Sample], top: float
 ) -> None:
-    colour, dash = get_line_style(number)
+    colour, dash = style
     axes.plot(
         list(points),
         _compute_quantiles(points, 0.5),
         color=colour,
-        linestyle=dash if is_ordered else "none",
+        linestyle=dash,
         marker="o",
         label=None if name == ALL_RUNS else name,
     )
@@ -216,6 +216,13 @@ def _draw_medians(
         if sample.size >= MIN_RUNS_FOR_INTERVAL:
             low, high = sample.quantile_interval(0.5)
             axes.vlines(position, min(low, top), min(high, top), color=colour, linewidth=1.2)
+
+
+def _list_unknown_runs(name: str, curve: Curve) -> list[str]:
+    """Return a note such as `at 5%: 2 runs > 55 s` for each value with such runs."""
+    prefix = "" if name == ALL_RUNS else f"{name} "
+    unknown = {value: ", ".join(sample.describe_unknown()) for value, sample in curve.items()}
+    return [f"{prefix}at {value}: {text}" for value, text in unknown.items() if text]
 
 
 def _arrange_notes(
@@ -242,9 +249,8 @@ def _arrange_notes(
     return lines
 
 
-def _annotate_unknown_runs(axes: Axes, number: int, notes: Mapping[float, str], line: int) -> None:
+def _annotate_unknown_runs(axes: Axes, colour: str, notes: Mapping[float, str], line: int) -> None:
     """Write a curve's numbers of runs without an exact value on a line above the plot."""
-    colour, _ = get_line_style(number)
     for position, note in notes.items():
         axes.annotate(
             note,

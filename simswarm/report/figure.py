@@ -1,4 +1,4 @@
-"""Defines the common style of figures, and saves them as PNG and SVG with their data as CSV.
+"""Defines the common style of figures, and saves them as PDF, PNG or SVG, and their data as CSV.
 
 The colours are the colour-blind-safe palette of Okabe and Ito, and lines also differ in their dash
 patterns. Matplotlib's timestamps and random ids are disabled, so that the same data always produces
@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
-from textwrap import wrap
 from typing import TYPE_CHECKING
 
 from simswarm.files.userfiles import (
@@ -21,6 +20,7 @@ from simswarm.files.userfiles import (
     replace_atomically,
     write_file,
 )
+from simswarm.swarm.base.errors import InvalidSpec
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -29,9 +29,12 @@ if TYPE_CHECKING:
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
 DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
-MAX_NOTES = 20
-LABEL_WIDTH = 100
-"""The number of characters that fit on a line of a legend's label."""
+_METADATA: dict[str, dict[str, None]] = {
+    ".pdf": {"CreationDate": None, "Creator": None, "Producer": None},
+    ".png": {"Software": None},
+    ".svg": {"Date": None, "Creator": None},
+}
+"""For each image format, the metadata to omit because it changes with the time or the version."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -43,38 +46,79 @@ class Drawing:
     rows: Iterable[Mapping[str, Cell]]
     input_files: Sequence[Path] = ()
     """The source files of the figure's data. `save` refuses to overwrite them."""
+    is_own_figure: bool = True
+    """False if the plot was drawn on the caller's axes, with `ax=`."""
 
-    def save(self, out: str | Path) -> tuple[Path, Path, Path]:
-        """Save the figure as .png, .svg and .csv, and return the three paths."""
-        # Only these suffixes are replaced: `shop.v1` and `shop.v2` are different figures.
-        out = Path(out)
-        stem = out.with_suffix("") if out.suffix in (".png", ".svg", ".csv") else out
-        paths = (Path(f"{stem}.png"), Path(f"{stem}.svg"), Path(f"{stem}.csv"))
+    def save(self, out: str | Path) -> tuple[Path, ...]:
+        """Save the figure in the format that the file's suffix names.
+
+        Args:
+            out: A path that ends in `.pdf`, `.png` or `.svg`, or in `.csv` for the figure's data.
+                A path without a suffix gives three files: PNG, SVG and CSV.
+
+        Returns:
+            The paths of the files.
+
+        Raises:
+            InvalidSpec: The suffix is unknown.
+        """
+        return self.write_files(list_figure_files(Path(out)))
+
+    def write_files(self, paths: tuple[Path, ...]) -> tuple[Path, ...]:
+        """Write each file in the format of its suffix, and return the paths.
+
+        Args:
+            paths: Paths with known suffixes.
+
+        :meta private:
+        """
+        from matplotlib import rc_context
+
         refuse_overwriting_inputs(*paths, inputs=self.input_files)
-        with replace_atomically(paths[0]) as file:
-            self.figure.savefig(file, format="png", dpi=144, metadata={"Software": None})
-        with replace_atomically(paths[1]) as file:
-            self.figure.savefig(file, format="svg", metadata={"Date": None, "Creator": None})
-        write_csv(paths[2], self.columns, self.rows)
+        dpi = 144 if self.is_own_figure else None
+        for path in paths:
+            suffix = path.suffix.lower()
+            if suffix == ".csv":
+                write_csv(path, self.columns, self.rows)
+                continue
+            with replace_atomically(path) as file, rc_context({"svg.hashsalt": "simswarm"}):
+                self.figure.savefig(file, format=suffix[1:], dpi=dpi, metadata=_METADATA[suffix])
         return paths
 
     def __repr__(self) -> str:
-        return "<Drawing; save('figure') writes it as PNG, SVG and CSV>"
+        return "<Drawing; save('figure.pdf') writes it as PDF>"
 
-    def _repr_png_(self) -> bytes:
-        """Return the PNG that notebooks show."""
+    def _repr_png_(self) -> bytes | None:
+        """Return the PNG that notebooks show. They show the caller's own figure anyway."""
+        if not self.is_own_figure:
+            return None
         image = BytesIO()
         self.figure.savefig(image, format="png", dpi=96, metadata={"Software": None})
         return image.getvalue()
 
 
+def list_figure_files(out: Path) -> tuple[Path, ...]:
+    """Return the files that `Drawing.save` writes; raise InvalidSpec for an unknown suffix."""
+    if not out.suffix:
+        return list_default_files(out)
+    if out.suffix.lower() not in (*_METADATA, ".csv"):
+        raise InvalidSpec(
+            f"{out}: can't save a figure as '{out.suffix}'; end the name in .pdf, .png, .svg or "
+            ".csv, or use a name without a dot to get PNG, SVG and CSV"
+        )
+    return (out,)
+
+
+def list_default_files(stem: Path) -> tuple[Path, ...]:
+    """Return the paths of a figure's PNG, SVG and CSV files. The stem may contain dots."""
+    return tuple(Path(f"{stem}{suffix}") for suffix in (".png", ".svg", ".csv"))
+
+
 def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Figure, Axes]:
     """Create a figure with `panels` stacked subplots, and return it with the top subplot's axes."""
-    import matplotlib as mpl
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
-    mpl.rcParams["svg.hashsalt"] = "simswarm"
     figure = Figure(figsize=(8.0, height), layout="constrained")
     FigureCanvasAgg(figure)
     figure.subplots(panels, sharex=True)
@@ -83,30 +127,6 @@ def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Fig
     axes = figure.axes[0]
     axes.set_title(title, loc="left", fontsize=11)
     return figure, axes
-
-
-def wrap_legend_labels(figure: Figure) -> int:
-    """Wrap the labels of a figure's legend to its width, and return their total number of lines."""
-    line_count = 0
-    for label in figure.legends[0].get_texts():
-        lines = wrap(label.get_text(), LABEL_WIDTH, break_on_hyphens=False)
-        label.set_text("\n".join(lines))
-        line_count += len(lines)
-    return line_count
-
-
-def add_legend_notes(figure: Figure, notes: Sequence[str]) -> None:
-    """Add notes to the title of the legend below a figure, and make the figure taller to fit."""
-    if not notes:
-        return
-    listed = list(notes[:MAX_NOTES])
-    if len(notes) > len(listed):
-        listed.append(f"and {len(notes) - len(listed)} more")
-    lines = [line for note in listed for line in wrap(note, 100, max_lines=4)]
-    legend = figure.legends[0]
-    legend.set_title("\n".join([*legend.get_title().get_text().splitlines(), *lines]))
-    legend.get_title().set_parse_math(False)
-    figure.set_figheight(figure.get_figheight() + 0.16 * len(lines))
 
 
 def get_line_style(number: int) -> tuple[str, str]:

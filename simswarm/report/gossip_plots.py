@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from itertools import accumulate
+from typing import TYPE_CHECKING
 
-from simswarm.report.figure import COLOURS, Cell, Drawing, get_line_style, new_figure
+from simswarm.report.canvas import Canvas
+from simswarm.report.figure import COLOURS, Cell, Drawing, get_line_style
 from simswarm.report.knowledge import ListedTask, Periods, Status, TaskListings
 from simswarm.report.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.trace import TraceRecord
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
 
 MARKS: dict[Status, tuple[str, str, str]] = {
     "listed": (COLOURS[0], "o", "listed"),
@@ -22,7 +27,7 @@ MAX_LABELS = 40
 
 
 def plot_propagation(
-    records: Iterable[TraceRecord], end: float, at: float | None = None
+    records: Iterable[TraceRecord], end: float, at: float | None = None, *, ax: Axes | None = None
 ) -> Drawing:
     """Plot the propagation of the first change at or after `at`, with all other changes in grey.
 
@@ -43,9 +48,10 @@ def plot_propagation(
         )
     began, task, arrivals = chosen
     verb = "starts" if task.listed[task.node].covers(began) else "stops"
-    figure, axes = new_figure(
-        f"{_format_task_label(task)} {verb} at {began:.1f} s: spread on network {task.network}"
-    )
+    title = f"{_format_task_label(task)} {verb} at {began:.1f} s: spread on network {task.network}"
+    canvas = Canvas(title, ax)
+    canvas.notes.append(title)
+    axes, size = canvas.axes, canvas.get_font_size(8)
     for change in changes:
         delays = [0.0, *(delay for delay, _ in change[2])]
         (line,) = axes.step(delays, range(len(delays)), where="post", color="0.85", linewidth=0.8)
@@ -53,13 +59,13 @@ def plot_propagation(
             line.set(color=COLOURS[0], linewidth=2, marker="o", zorder=3)
     if len(arrivals) <= MAX_LABELS:
         for count, (delay, node) in enumerate(arrivals, 1):
-            axes.annotate(node, (delay, count), (6, -10), textcoords="offset points", fontsize=8)
+            axes.annotate(node, (delay, count), (6, -10), textcoords="offset points", fontsize=size)
     axes.set_xlim(0, max(0.5, 1.2 * arrivals[-1][0]))
     axes.locator_params(axis="y", integer=True)
     axes.set_xlabel("seconds since the change (grey: the run's other changes)")
     axes.set_ylabel("other nodes that have received the change")
     rows: list[dict[str, Cell]] = [{"node": node, "seconds": delay} for delay, node in arrivals]
-    return Drawing(figure, ("node", "seconds"), rows)
+    return canvas.finish(("node", "seconds"), rows)
 
 
 def _find_change_arrival_times(
@@ -76,7 +82,9 @@ def _find_change_arrival_times(
     return sorted(arrivals)
 
 
-def plot_node_views(records: Iterable[TraceRecord], end: float, at: float | None = None) -> Drawing:
+def plot_node_views(
+    records: Iterable[TraceRecord], end: float, at: float | None = None, *, ax: Axes | None = None
+) -> Drawing:
     """Plot which tasks each node has in its tables at time `at`, by default the end of the run.
 
     Raises:
@@ -91,14 +99,17 @@ def plot_node_views(records: Iterable[TraceRecord], end: float, at: float | None
         if any(listed.covers(t) for listed in task.listed.values())
     ]
     height = 1.6 + 0.3 * min(len(tasks), MAX_LABELS)
-    figure, axes = new_figure(f"Tasks in each node's tables at {t:g} s", height=height)
+    title = f"Tasks in each node's tables at {t:g} s"
+    canvas = Canvas(title, ax, height=height)
+    canvas.notes.append(title)
+    axes = canvas.axes
     cells = [
         (x, y, status)
         for y, task in enumerate(tasks)
         for x, node in enumerate(nodes)
         if (status := listings.get_entry_status(task, node, t))
     ]
-    x_step, y_step = len(nodes) // 20 + 1, len(tasks) // MAX_LABELS + 1
+    x_step, y_step = int(22 * len(nodes) / canvas.width) + 1, len(tasks) // MAX_LABELS + 1
     for wanted, (colour, marker, label) in MARKS.items():
         xs = [x for x, _, status in cells if status == wanted]
         ys = [y for _, y, status in cells if status == wanted]
@@ -108,15 +119,18 @@ def plot_node_views(records: Iterable[TraceRecord], end: float, at: float | None
     axes.set_yticks(range(0, len(tasks), y_step), labels[::y_step])
     axes.set_xlim(-0.5, len(nodes) - 0.5)
     axes.set_ylim(max(len(tasks), 1) - 0.5, -0.5)
-    figure.legend(frameon=False, fontsize=9, ncols=3, loc="outside lower center")
+    if canvas.is_own_figure:
+        canvas.figure.legend(frameon=False, fontsize=9, ncols=3, loc="outside lower center")
     rows: list[dict[str, Cell]] = [
         {"network": tasks[y].network, "task": tasks[y].name, "node": nodes[x], "status": status}
         for x, y, status in cells
     ]
-    return Drawing(figure, ("network", "task", "node", "status"), rows)
+    return canvas.finish(("network", "task", "node", "status"), rows)
 
 
-def plot_stale_entries(records: Iterable[TraceRecord], end: float) -> Drawing:
+def plot_stale_entries(
+    records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
+) -> Drawing:
     """Plot the number of stale and missing entries of all nodes, with faults shaded.
 
     Raises:
@@ -132,7 +146,8 @@ def plot_stale_entries(records: Iterable[TraceRecord], end: float) -> Drawing:
                 deltas[status, shown] -= 1
                 status = listings.get_entry_status(task, node, t)
                 deltas[status, shown] += 1
-    figure, axes = new_figure("Stale and missing entries in the nodes' tables")
+    canvas = Canvas("Stale and missing entries in the nodes' tables", ax)
+    axes = canvas.axes
     rows: list[dict[str, Cell]] = []
     wrong: tuple[Status, ...] = ("stale", "missing")
     for number, plotted_status in enumerate(wrong):
@@ -144,9 +159,9 @@ def plot_stale_entries(records: Iterable[TraceRecord], end: float) -> Drawing:
         rows += [{"status": plotted_status, "seconds": t, "entries": count} for t, count in steps]
     axes.locator_params(axis="y", integer=True)
     axes.set_ylabel("entries, summed over all nodes")
-    axes.legend(frameon=False, fontsize=9)
-    mark_events(figure, records, end)
-    return Drawing(figure, ("status", "seconds", "entries"), rows)
+    canvas.add_side_legend(axes)
+    mark_events(canvas, records, end)
+    return canvas.finish(("status", "seconds", "entries"), rows)
 
 
 def _read_task_listings(records: Iterable[TraceRecord]) -> TaskListings:

@@ -1,12 +1,12 @@
 """Maps plot names such as `tasks` and `roles` to the functions that draw them from a trace.
 
 Each function takes the trace records and the run's end time in seconds. It iterates over the
-records more than once: pass a sequence, not an iterator.
+records more than once: pass a sequence, not an iterator. It draws on `ax` if that is given.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from simswarm.report.figure import Drawing
 from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
@@ -16,9 +16,8 @@ from simswarm.report.timeline import (
     plot_running_tasks,
     plot_secret_exposure,
 )
-from simswarm.swarm.base.trace import TraceRecord
 
-PLOTS: dict[str, Callable[[Iterable[TraceRecord], float], Drawing]] = {
+PLOTS: dict[str, Callable[..., Drawing]] = {
     "tasks": plot_running_tasks,
     "roles": plot_raft_roles,
     "requests": plot_failed_requests,

@@ -15,10 +15,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
 from math import ceil, exp, floor, inf, lgamma, log, sqrt
 from statistics import NormalDist
+from typing import TYPE_CHECKING
 
-from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure, wrap_legend_labels
+from simswarm.report.canvas import Canvas
+from simswarm.report.figure import Cell, Drawing
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
 
 ALL_RUNS = "all"
 """The name of the only series of a figure whose runs are not grouped. Legends omit it."""
@@ -159,15 +164,24 @@ def build_censoring_notes(samples: Iterable[Sample]) -> list[str]:
 def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[Limit]) -> float:
     """Return the largest value that a figure's axis must include.
 
-    Lower bounds far beyond all known values are left out, because they would squeeze the known
-    values into a corner.
+    Lower bounds and limits far beyond all known values are left out, because they would squeeze the
+    known values into a corner. Without a known value above 0, the lower bounds set the scale.
     """
     known = [value for sample in samples for value in sample.reached]
     bounds = [value for sample in samples for value in sample.waited]
-    if any(known):
-        farthest = 2 * max(known)
-        bounds = [bound for bound in bounds if bound <= farthest]
-    return max([*known, *bounds, *(limit.value for limit in limits)], default=0.0)
+    farthest = 2 * max(known if any(known) else bounds, default=0.0)
+    marks = [*bounds, *(limit.value for limit in limits)]
+    return max([0.0, *known, *(mark for mark in marks if mark <= farthest)])
+
+
+def draw_limits(axes: Axes, limits: Sequence[Limit], edge: float, *, is_vertical: bool) -> None:
+    """Mark each limit with a line, or only name it in the legend if it is beyond `edge`."""
+    draw_line = axes.axvline if is_vertical else axes.axhline
+    for limit in limits:
+        if limit.value <= edge:
+            draw_line(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
+        else:
+            axes.plot([], [], " ", color="black", label=f"{limit.label} (off the axis)")
 
 
 def _select_nearest_rank(values: Sequence[float], share: float) -> float:
@@ -204,7 +218,13 @@ def compute_wilson_interval(
 
 
 def ecdf(
-    title: str, unit: str, samples: Mapping[str, Sample], limits: Sequence[Limit] = ()
+    title: str,
+    unit: str,
+    samples: Mapping[str, Sample],
+    limits: Sequence[Limit] = (),
+    *,
+    notes: Sequence[str] = (),
+    ax: Axes | None = None,
 ) -> Drawing:
     """Plot the empirical cumulative distribution function of each sample.
 
@@ -215,22 +235,27 @@ def ecdf(
         unit: The label of the horizontal axis.
         samples: Maps each legend label to its data, in drawing order.
         limits: Values to mark with vertical lines.
+        notes: Lines to add to the legend.
+        ax: The axes to draw on, instead of a new figure.
 
     Raises:
         ValueError: All samples are empty.
     """
     if not any(sample.size for sample in samples.values()):
         raise ValueError("there is nothing to draw: no run produced a measurement")
-    figure, axes = new_figure(title)
+    from matplotlib import rcParams
+
+    canvas = Canvas(title, ax)
+    axes = canvas.axes
     edge = 1.1 * compute_axis_maximum(list(samples.values()), limits)
     rows: list[dict[str, Cell]] = []
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
-        colour, dash = get_line_style(number)
+        colour, dash = canvas.choose_line_style(number)
         runs = sample.describe_runs()
         label = runs if name == ALL_RUNS else f"{name} ({runs})"
         # later curves are thinner, so that equal ones don't hide each other
-        width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
+        width = rcParams["lines.linewidth"] * (2 - (number + 1) / len(samples))
         first = instants[0] if sample.reached else 0.0
         corners = [first, *(min(instant, edge) for instant in instants)], [0, *shares]
         axes.step(
@@ -243,19 +268,11 @@ def ecdf(
             {"sample": name, "seconds": instant, "share": share, "censored": censored[instant]}
             for instant, share in zip(instants, shares, strict=True)
         ]
-    for limit in limits:
-        axes.axvline(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
+    draw_limits(axes, limits, edge, is_vertical=True)
     axes.set_xlabel(unit)
     axes.set_ylabel("cumulative fraction of runs")
     axes.set_ylim(-0.02, 1.02)
-    axes.grid(alpha=0.3)
-    figure.legend(
-        title="".join(build_censoring_notes(samples.values())),
-        title_fontsize=9,
-        alignment="left",
-        frameon=False,
-        fontsize=9,
-        loc="outside lower left",
-    )
-    figure.set_figheight(figure.get_figheight() + 0.19 * wrap_legend_labels(figure))
-    return Drawing(figure, ("sample", "seconds", "share", "censored"), rows)
+    canvas.add_grid()
+    canvas.notes += [*build_censoring_notes(samples.values()), *notes]
+    canvas.add_bottom_legend()
+    return canvas.finish(("sample", "seconds", "share", "censored"), rows)

@@ -18,7 +18,8 @@ from operator import attrgetter, itemgetter
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
 
-from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, get_line_style, new_figure
+from simswarm.report.canvas import Canvas
+from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.history import RunHistory
 from simswarm.report.story import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
@@ -27,7 +28,6 @@ from simswarm.swarm.model.image_names import shorten_digest
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
 
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
@@ -45,19 +45,31 @@ def _to_seconds(t: Instant | None, end: float) -> float:
     return end if t is None else max(t, 0) / SECOND
 
 
-def plot_running_tasks(records: Iterable[TraceRecord], end: float) -> Drawing:
-    """Plot the running containers of each service in a panel of its own, stacked by image."""
+def plot_running_tasks(
+    records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
+) -> Drawing:
+    """Plot the running containers of each service in a panel of its own, stacked by image.
+
+    `ax` is a single panel, so several services get one line each there.
+    """
     services = _count_running_by_service(RunHistory(records))
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
     title = "Running containers, healthy or not"
     if len(busiest) < len(services):
         title += f"\n(the {len(busiest)} services with most changes, out of {len(services)})"
     panels = max(len(busiest), 1)
-    figure, _ = new_figure(title, height=1.8 + 1.1 * panels, panels=panels)
-    for axes, service in zip(figure.axes, sorted(busiest), strict=False):
-        _draw_running_task_counts(axes, service, services[service], end)
-    figure.supylabel("running containers", fontsize=10)
-    mark_events(figure, records, end)
+    canvas = Canvas(title, ax, height=1.8 + 1.1 * panels, panels=panels)
+    if len(canvas.panels) < len(busiest):
+        _draw_service_totals(canvas, services, end)
+    else:
+        for axes, service in zip(canvas.panels, sorted(busiest), strict=False):
+            _draw_running_task_counts(axes, service, services[service], end)
+            canvas.add_side_legend(axes, service)
+    if canvas.is_own_figure:
+        canvas.figure.supylabel("running containers", fontsize=10)
+    else:
+        canvas.axes.set_ylabel("running containers")
+    mark_events(canvas, records, end)
     rows: list[dict[str, Cell]] = [
         {
             "service": service,
@@ -68,7 +80,16 @@ def plot_running_tasks(records: Iterable[TraceRecord], end: float) -> Drawing:
         for service, steps in services.items()
         for t, counts in steps
     ]
-    return Drawing(figure, ("service", "seconds", "running", "images"), rows)
+    return canvas.finish(("service", "seconds", "running", "images"), rows)
+
+
+def _draw_service_totals(canvas: Canvas, services: dict[str, _Counts], end: float) -> None:
+    for number, (service, steps) in enumerate(services.items()):
+        instants = [0.0, *(t for t, _ in steps), end]
+        totals = [0, 0, *(counts.total() for _, counts in steps)]
+        colour, dash = canvas.choose_line_style(number)
+        canvas.axes.step(instants, totals, color=colour, linestyle=dash, label=service)
+    canvas.axes.locator_params("y", integer=True)
 
 
 def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: float) -> None:
@@ -91,17 +112,11 @@ def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: flo
     axes.step(instants, below, where="post", color="black", linewidth=1)
     axes.set_ylim(0, max(*below, 1) * 1.15)
     axes.locator_params("y", integer=True, nbins=5)
-    axes.legend(
-        title=service,
-        alignment="left",
-        frameon=False,
-        fontsize=8,
-        loc="upper left",
-        bbox_to_anchor=(1, 1),
-    )
 
 
-def plot_raft_roles(records: Iterable[TraceRecord], end: float) -> Drawing:
+def plot_raft_roles(
+    records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
+) -> Drawing:
     """Plot when each manager was follower, candidate or leader, with faults shaded."""
     spans = [
         (span, start, stop)
@@ -109,8 +124,9 @@ def plot_raft_roles(records: Iterable[TraceRecord], end: float) -> Drawing:
         if (start := _to_seconds(span.start, end)) < (stop := _to_seconds(span.end, end))
     ]
     nodes = sorted({span.node for span, _, _ in spans}, reverse=True)
-    figure, axes = new_figure("Raft roles of the managers", height=1.2 + 0.5 * max(len(nodes), 1))
-    mark_events(figure, records, end)
+    canvas = Canvas("Raft roles of the managers", ax, height=1.2 + 0.5 * max(len(nodes), 1))
+    axes = canvas.axes
+    mark_events(canvas, records, end)
     for span, start, stop in spans:
         lane = nodes.index(span.node)
         role = span.role.removeprefix("pre")
@@ -124,29 +140,34 @@ def plot_raft_roles(records: Iterable[TraceRecord], end: float) -> Drawing:
             edgecolor="white",
             linewidth=0.5,
         )
-        if width > end / 40:
-            term = f"term {span.term}" if width > end / 11 else str(span.term)
+        room = canvas.width * width / end  # in points
+        if room > 11:
+            term = f"term {span.term}" if room > 40 else str(span.term)
             colour = "white" if role == "leader" else "black"
             middle = start + width / 2
-            axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=8)
+            size = canvas.get_font_size(8)
+            axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=size)
     axes.set_yticks(range(len(nodes)), nodes)
     for role, colour in ROLES.items():
         axes.plot([], [], color=colour, linewidth=6, label=role)
-    axes.legend(frameon=False, fontsize=8, loc="upper left", bbox_to_anchor=(1, 1))
+    canvas.add_side_legend(axes)
     rows: list[dict[str, Cell]] = [
         {"node": span.node, "start": start, "end": stop, "role": f"{span.role}, term {span.term}"}
         for span, start, stop in spans
     ]
-    return Drawing(figure, ("node", "start", "end", "role"), rows)
+    return canvas.finish(("node", "start", "end", "role"), rows)
 
 
-def plot_failed_requests(records: Iterable[TraceRecord], end: float) -> Drawing:
+def plot_failed_requests(
+    records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
+) -> Drawing:
     """Plot the failed requests per second of each traffic flow, and shade the periods with faults.
 
     A failed request is counted at the time when it was sent.
     """
-    figure, axes = new_figure("Failed requests")
-    mark_events(figure, records, end)
+    canvas = Canvas("Failed requests", ax)
+    axes = canvas.axes
+    mark_events(canvas, records, end)
     flows: dict[str, Counter[int]] = {}
     for record in records:
         if record.kind == "request.failed":
@@ -155,7 +176,7 @@ def plot_failed_requests(records: Iterable[TraceRecord], end: float) -> Drawing:
     for number, (flow, counts) in enumerate(sorted(flows.items())):
         seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
         heights = [counts[int(second)] for second in seconds]
-        colour, dash = get_line_style(number)
+        colour, dash = canvas.choose_line_style(number)
         label = flow.replace("$", r"\$") + f": {counts.total():,}"
         axes.step(seconds, heights, where="post", color=colour, linestyle=dash, label=label)
         axes.fill_between(seconds, heights, step="post", color=colour, alpha=0.15, linewidth=0)
@@ -163,23 +184,25 @@ def plot_failed_requests(records: Iterable[TraceRecord], end: float) -> Drawing:
     axes.set_ylim(bottom=0)
     axes.locator_params("y", integer=True)
     if flows:
-        axes.legend(frameon=False, fontsize=9, loc="upper left", bbox_to_anchor=(1, 1))
+        canvas.add_side_legend(axes)
     rows: list[dict[str, Cell]] = [
         {"flow": flow, "second": second, "failed": count}
         for flow, counts in sorted(flows.items())
         for second, count in sorted(counts.items())
     ]
-    return Drawing(figure, ("flow", "second", "failed"), rows)
+    return canvas.finish(("flow", "second", "failed"), rows)
 
 
-def mark_events(figure: Figure, records: Iterable[TraceRecord], end: float) -> None:
+def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> None:
     """Add a run's time axis to a figure: shade faults, number events, and list them below."""
+    from matplotlib import rcParams
+
     history = RunHistory(records)
     spans = [
         (_to_seconds(fault.start, end), _to_seconds(fault.end, end)) for fault in history.faults
     ]
     marks = build_event_labels(records, history)
-    for axes in figure.axes:
+    for axes in canvas.panels:
         axes.set_xlim(0, end or 1)
         for start, stop in spans:
             axes.axvspan(start, stop, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
@@ -187,32 +210,36 @@ def mark_events(figure: Figure, records: Iterable[TraceRecord], end: float) -> N
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
     has_waited = any(record.kind == "swarm.converged" for record in records)
     origin = "had converged" if has_waited else "was up"
-    figure.axes[-1].set_xlabel(f"seconds since the swarm {origin}")
+    canvas.panels[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not marks:
         return
     # Events that are too close together for separate labels share a label, such as 3–5.
     labels: dict[float, str] = {}
     start, first = -inf, 0
     for number, (t, _) in enumerate(marks, 1):
-        if t - start > end / 16:
+        if canvas.width * (t - start) > 28 * end:
             start, first = t, number
         labels[start] = f"{first}–{number}" if number > first else str(number)
-    top = figure.axes[0].secondary_xaxis("top")
-    top.set_xticks(list(labels), list(labels.values()), fontsize=8)
+    top = canvas.panels[0].secondary_xaxis("top")
+    top.set_xticks(list(labels), list(labels.values()))
+    top.tick_params(labelsize=canvas.get_font_size(8) or rcParams["xtick.labelsize"])
     top.spines["top"].set_visible(False)
     key = [f"({number}) {t:.1f} s: {text}" for number, (t, text) in enumerate(marks, 1)]
     if len(key) > MAX_LISTED:
         key[MAX_LISTED:] = [f"and {len(key) - MAX_LISTED} more"]
     if spans:
         key.append("shaded: a fault is in effect")
+    if not canvas.is_own_figure:
+        canvas.notes += key
+        return
     lines = wrap(
         "    ".join(entry.replace(" ", "\N{NO-BREAK SPACE}") for entry in key),
         120,
         break_on_hyphens=False,
     )
     text = "\n".join(lines).replace("\N{NO-BREAK SPACE}", " ")
-    figure.supxlabel(text, x=0.01, ha="left", fontsize=8, parse_math=False)
-    figure.set_figheight(figure.get_figheight() + 0.2 + 0.14 * len(lines))
+    canvas.figure.supxlabel(text, x=0.01, ha="left", fontsize=8, parse_math=False)
+    canvas.grow(0.2 + 0.14 * len(lines))
 
 
 def build_event_labels(
@@ -300,18 +327,21 @@ def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[Expo
     return sorted(spans)
 
 
-def plot_secret_exposure(records: Iterable[TraceRecord], end: float) -> Drawing:
+def plot_secret_exposure(
+    records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
+) -> Drawing:
     """Plot which nodes held each secret or config over time."""
     spans = find_exposure_spans(records, end)
     lanes = sorted({(span.name, span.node): None for span in spans}, reverse=True)
     names = sorted({span.name: None for span in spans})
-    figure, axes = new_figure("Secrets held by each node", height=1.2 + 0.35 * max(len(lanes), 1))
+    canvas = Canvas("Secrets held by each node", ax, height=1.2 + 0.35 * max(len(lanes), 1))
+    axes = canvas.axes
     for span in spans:
         colour = COLOURS[names.index(span.name) % len(COLOURS)]
         lane = lanes.index((span.name, span.node))
         axes.barh(lane, span.end - span.start, left=span.start, height=0.6, color=colour)
     axes.set_yticks(range(len(lanes)), [f"{name} on {node}" for name, node in lanes])
-    mark_events(figure, records, end)
+    mark_events(canvas, records, end)
     columns = ("secret", "node", "start", "end", "service")
     rows: list[dict[str, Cell]] = [dict(zip(columns, interval, strict=True)) for interval in spans]
-    return Drawing(figure, columns, rows)
+    return canvas.finish(columns, rows)

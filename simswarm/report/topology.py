@@ -4,20 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from textwrap import fill
+from typing import TYPE_CHECKING
 
 import networkx as nx
 
-from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, new_figure
+from simswarm.report.canvas import Canvas
+from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.scenario.model import Cluster
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.network.topology import PhysicalLink, PhysicalNetwork
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
 
 COLUMNS = ("from", "to", "latency_seconds", "bits_per_second", "single_point_of_failure")
 NAMED_NODES = 9
 """The maximum number of nodes named in a rack's label. The rest are only counted."""
 
 
-def plot_topology(cluster: Cluster) -> Drawing:
+def plot_topology(cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
     """Draw the cluster's physical network: its racks, switches and links.
 
     The drawing's data table has one row for each link, and one for each node in a rack.
@@ -27,8 +32,10 @@ def plot_topology(cluster: Cluster) -> Drawing:
     nodes = (*cluster.manager_names, *cluster.worker_names)
     if rest := tuple(node for node in nodes if node not in network.places):
         network = PhysicalNetwork({**network.racks, "no zone" if network.racks else "nodes": rest})
-    legend = "; dashed: single point of failure for the quorum" if weak else ""
-    figure, axes = new_figure(f"Topology{legend}", height=4.5)
+    legend = ["dashed: single point of failure for the quorum"] if weak else []
+    canvas = Canvas("; ".join(["Topology", *legend]), ax, height=4.5)
+    canvas.notes += legend
+    axes = canvas.axes
     places = _compute_layout(network)
     rows: list[dict[str, Cell]] = []
     for a, b, link in network.graph.edges(data="link"):
@@ -38,7 +45,15 @@ def plot_topology(cluster: Cluster) -> Drawing:
         share = 0.5 if y1 == y2 else 0.22  # near the rack, before links cross
         x, y = x1 + share * (x2 - x1), y1 + share * (y2 - y1)
         box = {"color": "white", "pad": 1}
-        axes.text(x, y, _format_link_label(link), size=7, ha="center", va="center", bbox=box)
+        axes.text(
+            x,
+            y,
+            _format_link_label(link),
+            size=canvas.get_font_size(7),
+            ha="center",
+            va="center",
+            bbox=box,
+        )
         values = (a, b, link.latency / 1e9, link.bandwidth * 8 or None, is_weak)
         rows.append(dict(zip(COLUMNS, values, strict=True)))
     for name, (x, y) in places.items():
@@ -51,12 +66,18 @@ def plot_topology(cluster: Cluster) -> Drawing:
             "linewidth": 1.5,
         }
         axes.text(
-            x, y, _format_box_label(name, members), size=9, ha="center", va="center", bbox=box
+            x,
+            y,
+            _format_box_label(name, members),
+            size=canvas.get_font_size(9),
+            ha="center",
+            va="center",
+            bbox=box,
         )
         rows += [{"from": node, "to": name} for node in members]
     axes.set(xlim=(-1.3, 1.3), ylim=(-1.3, 1.3))
     axes.set_axis_off()
-    return Drawing(figure, COLUMNS, rows)
+    return canvas.finish(COLUMNS, rows)
 
 
 def _compute_layout(network: PhysicalNetwork) -> dict[str, tuple[float, float]]:

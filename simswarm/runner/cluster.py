@@ -24,7 +24,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import ValidationError
 
@@ -66,6 +66,9 @@ from simswarm.worlds.sim.machine.engine import Fate
 
 COMMAND_LIMIT: Duration = 120 * SECOND
 Lose = Literal["nothing", "unsynced", "disk"]
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
 _REPEATED_CRASH = (
     "nothing crashed because every target was down already; `random(…)` also picks nodes that are "
     "down, so crash different nodes in one call, as in `random(3, managers)`, or name them"
@@ -640,16 +643,17 @@ class Cluster:
         page = build_swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
         return dataclasses.replace(page, input_files=self._input_files)
 
-    def plot(self, kind: str = "tasks") -> Drawing:
+    def plot(self, kind: str = "tasks", *, ax: Axes | None = None) -> Drawing:
         """Return a figure of the run so far.
 
         Args:
             kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+            ax: The Matplotlib axes to draw on. The default is a new figure.
 
         Raises:
             InvalidSpec: The kind is unknown. The message lists the valid kinds.
         """
-        drawing = self.trace.plot(kind, self.now, self._runner.scenario.cluster)
+        drawing = self.trace.plot(kind, self.now, self._runner.scenario.cluster, ax=ax)
         return dataclasses.replace(drawing, input_files=self._input_files)
 
     @property

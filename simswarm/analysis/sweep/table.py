@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from itertools import compress
 from math import inf, nan
-from typing import Any, overload
+from typing import TYPE_CHECKING, Any, overload
 
 import numpy as np
 from numpy.typing import NDArray
@@ -23,7 +23,7 @@ from simswarm.analysis.sweep.axes import Axis, build_axis, is_unlimited_at_zero
 from simswarm.analysis.sweep.notes import summarize_notes
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
-from simswarm.report.figure import Drawing, add_legend_notes
+from simswarm.report.figure import Drawing
 from simswarm.report.sample import (
     ALL_RUNS,
     Limit,
@@ -39,6 +39,10 @@ from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.scenario.text.settings import find_equivalent_path
 from simswarm.swarm.base.words import plural
 
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+MAX_NOTES = 20
 _MEASURE_ENDINGS = ("", ".censored", ".waited", ".partial")
 
 
@@ -301,7 +305,12 @@ class Table:
     # ── figures and text ─────────────────────────────────────────────────────────────────────
 
     def plot(
-        self, metric: str | None = None, *, by: str | None = None, kind: str | None = None
+        self,
+        metric: str | None = None,
+        *,
+        by: str | None = None,
+        kind: str | None = None,
+        ax: Axes | None = None,
     ) -> Drawing:
         """Plot a measure.
 
@@ -311,6 +320,7 @@ class Table:
             kind: `"band"` plots the measure against `by`, with one line per combination of the
                 other paths; it is the default if `by` is given. `"ecdf"` plots the cumulative
                 distribution, with one curve per cell or per value of `by`.
+            ax: The Matplotlib axes to draw on. The default is a new figure.
 
         Returns:
             A figure that notebooks display inline, and that `save(path)` writes to a file.
@@ -331,12 +341,13 @@ class Table:
         limit_varies = any(path.startswith("expect.") for path in self.grid)
         limits = [] if axis.limit is None or limit_varies else [Limit(axis.limit, axis.unit)]
         title = f"{self.name}: {measure}"
-        if failed := int(np.sum(self["verdict"] == "bug")):
-            title += f" (without {plural(failed, 'run')} in which simswarm failed)"
         if kind == "ecdf" or (kind is None and by is None):
             paths = [by] if by else self.grid
-            drawing = ecdf(title, axis.title, self.samples(measure, paths), limits)
-            return self._finish_drawing(drawing, paths)
+            samples = self.samples(measure, paths)
+            notes = self._list_legend_notes(paths)
+            return self._protect_inputs(
+                ecdf(title, axis.title, samples, limits, notes=notes, ax=ax)
+            )
         if kind not in (None, "band"):
             raise ValueError(_format_unknown_name("kind", kind, ("band", "ecdf")))
         if by is None:
@@ -348,13 +359,28 @@ class Table:
         }
         has_unlimited = is_unlimited_at_zero(by) and any("0" in curve for curve in curves.values())
         parameter = f"{by} (0: no limit)" if has_unlimited else by
+        notes = self._list_legend_notes(self.grid)
         drawing = plot_percentile_band(
-            title, parameter, axis.title, curves, limits, is_categorical=has_unlimited
+            title,
+            parameter,
+            axis.title,
+            curves,
+            limits,
+            is_categorical=has_unlimited,
+            notes=notes,
+            ax=ax,
         )
-        return self._finish_drawing(drawing, self.grid)
+        return self._protect_inputs(drawing)
 
-    def _finish_drawing(self, drawing: Drawing, paths: Sequence[str]) -> Drawing:
-        add_legend_notes(drawing.figure, self.list_notes(paths))
+    def _list_legend_notes(self, paths: Sequence[str]) -> list[str]:
+        notes = self.list_notes(paths)
+        if failed := int(np.sum(self["verdict"] == "bug")):
+            notes.insert(0, f"without {plural(failed, 'run')} in which simswarm failed")
+        if len(notes) > MAX_NOTES:
+            notes[MAX_NOTES:] = [f"and {len(notes) - MAX_NOTES} more"]
+        return notes
+
+    def _protect_inputs(self, drawing: Drawing) -> Drawing:
         files = () if self._scenario is None else self._scenario.origin.input_files
         return replace(drawing, input_files=files)
 

@@ -41,6 +41,8 @@ from simswarm.swarm.base.words import plural
 from simswarm.worlds.sim.digest import Checkpoint
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
     from simswarm.report.figure import Drawing
     from simswarm.report.story import Line
     from simswarm.report.viewer import Page, Recording
@@ -79,13 +81,14 @@ class Trace(tuple[TraceRecord, ...]):
             if record.kind in kinds and (node is None or record.node == node)
         ]
 
-    def plot(self, kind: str, end: float, cluster: Cluster) -> Drawing:
+    def plot(self, kind: str, end: float, cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
         """Return a figure of the trace. `Run.plot` and `Cluster.plot` fill in these arguments.
 
         Args:
             kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
             end: The end of the time axis, in seconds.
             cluster: The scenario's `cluster` section, from which `topology` is drawn.
+            ax: The Matplotlib axes to draw on. The default is a new figure.
 
         Raises:
             InvalidSpec: The kind is unknown.
@@ -95,12 +98,12 @@ class Trace(tuple[TraceRecord, ...]):
         if kind == "topology":
             from simswarm.report.topology import plot_topology
 
-            return plot_topology(cluster)
+            return plot_topology(cluster, ax=ax)
         if kind not in PLOTS:
             raise InvalidSpec(
                 f"unknown plot '{kind}'; available plots: {', '.join(PLOTS)}, topology"
             )
-        return PLOTS[kind](self, end)
+        return PLOTS[kind](self, end, ax=ax)
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -245,16 +248,19 @@ class Run:
             raise InvalidSpec("the Raft view can't be combined with a second run or with predict")
         return build_raft_page(self.recording(), at=moment)
 
-    def plot(self, kind: str = "tasks") -> Drawing:
+    def plot(self, kind: str = "tasks", *, ax: Axes | None = None) -> Drawing:
         """Return a figure of the run, as `simswarm plot` draws it.
 
         Args:
             kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+            ax: The Matplotlib axes to draw on. The default is a new figure.
 
         Raises:
             InvalidSpec: The kind is unknown. The message lists the valid kinds.
         """
-        drawing = self.trace.plot(kind, self.result["simulated_seconds"], self.scenario.cluster)
+        drawing = self.trace.plot(
+            kind, self.result["simulated_seconds"], self.scenario.cluster, ax=ax
+        )
         return replace(drawing, input_files=self.scenario.origin.input_files)
 
     def recording(self) -> Recording:

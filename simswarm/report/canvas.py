@@ -1,0 +1,203 @@
+"""Provides the axes that a plot draws on, and arranges the plot's legend and notes around them.
+
+A plot draws either on a new figure, which grows to fit its text, or on axes of the caller. There,
+fonts and colours come from the caller's rcParams, the text is wrapped to the room that the axes
+have, and nothing else in the figure changes. In both cases the legend is outside the axes, where it
+hides no data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from textwrap import wrap
+from typing import TYPE_CHECKING
+
+from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.font_manager import FontProperties
+
+LABEL_WIDTH = 100
+"""The number of characters that fit on a line of the legend of a new figure."""
+
+
+class Canvas:
+    """The axes of one plot: `ax` if it is given, or else the stacked panels of a new figure."""
+
+    def __init__(
+        self, title: str, ax: Axes | None, *, height: float = 4.0, panels: int = 1
+    ) -> None:
+        from matplotlib.axes import Axes
+
+        if ax is not None and not isinstance(ax, Axes):
+            raise TypeError(
+                f"ax: expected one Matplotlib Axes, found {type(ax).__name__}; "
+                "if `subplots` returned several, pass one of them, such as ax=axes[0]"
+            )
+        self.is_own_figure = ax is None
+        self.axes = new_figure(title, height=height, panels=panels)[1] if ax is None else ax
+        self.figure = self.axes.figure.figure  # The caller's axes may be in a subfigure.
+        self.panels = self.figure.axes if ax is None else [ax]
+        self.notes: list[str] = []
+        """The lines of explanation that the legend below the plot begins with."""
+
+    @property
+    def width(self) -> float:
+        """The width of the axes in points, before any layout engine adjusts it."""
+        return float(self.axes.bbox.width * 72 / self.figure.dpi)
+
+    def get_font_size(self, points: float) -> float | None:
+        """Return `points` for a new figure, and None (the caller's font size) otherwise."""
+        return points if self.is_own_figure else None
+
+    def choose_line_style(self, number: int) -> tuple[str, str]:
+        """Return the colour and dash pattern of the n-th line; call this once for each line."""
+        colour, dash = get_line_style(number)
+        if not self.is_own_figure:
+            # Matplotlib has no public way to take the next colour of a cycle, except to draw.
+            (line,) = self.axes.plot([], [])
+            colour = line.get_color()
+            line.remove()
+        return colour, dash
+
+    def grow(self, inches: float) -> None:
+        """Make a new figure taller. The caller's figure keeps its size."""
+        if self.is_own_figure:
+            self.figure.set_figheight(self.figure.get_figheight() + inches)
+
+    def add_grid(self) -> None:
+        """Add grid lines to a new figure. The caller's axes keep their style."""
+        if self.is_own_figure:
+            self.axes.grid(alpha=0.3)
+
+    def add_side_legend(self, axes: Axes, title: str | None = None) -> None:
+        """Put a legend to the right of a panel of a new figure."""
+        if self.is_own_figure:
+            axes.legend(
+                title=title,
+                alignment="left",
+                frameon=False,
+                fontsize=8,
+                loc="upper left",
+                bbox_to_anchor=(1, 1),
+            )
+
+    def add_bottom_legend(self) -> None:
+        """Put a legend with the notes below a new figure, and make the figure taller to fit."""
+        if not self.is_own_figure:
+            return
+        handles, labels = self.axes.get_legend_handles_labels()
+        entries = [wrap(label, LABEL_WIDTH, break_on_hyphens=False) for label in labels]
+        notes = [line for note in self.notes for line in wrap(note, LABEL_WIDTH, max_lines=4)]
+        legend = self.figure.legend(
+            handles,
+            ["\n".join(lines) for lines in entries],
+            title="\n".join(notes),
+            title_fontsize=9,
+            alignment="left",
+            frameon=False,
+            fontsize=9,
+            loc="outside lower left",
+        )
+        legend.get_title().set_parse_math(False)
+        self.grow(0.19 * sum(map(len, entries)) + 0.16 * len(notes))
+
+    def finish(self, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> Drawing:
+        """Return the drawing with its data. The caller's axes get their legend now."""
+        if not self.is_own_figure:
+            _fit_text(self.axes, self.notes)
+        return Drawing(self.figure, columns, rows, is_own_figure=self.is_own_figure)
+
+
+def _fit_text(axes: Axes, notes: Sequence[str]) -> None:
+    """Wrap the labels of the caller's axes to their size, and add a legend below them."""
+    points = 72 / axes.figure.dpi
+    x_label, y_label = axes.xaxis.label, axes.yaxis.label
+    width, height = axes.bbox.size * points
+    x_label.set_text(_wrap_to_width(x_label.get_text(), width, x_label.get_fontproperties()))
+    height -= _add_legend_below(axes, notes)
+    y_label.set_text(_wrap_to_width(y_label.get_text(), height, y_label.get_fontproperties()))
+    if axes.figure.figure.get_layout_engine() is None:
+        _shrink_into_cell(axes)
+
+
+def _add_legend_below(axes: Axes, notes: Sequence[str]) -> float:
+    """Add a legend in as many columns as fit below the axes, and return its height in points."""
+    from matplotlib import rcParams
+    from matplotlib.font_manager import FontProperties
+    from matplotlib.transforms import offset_copy
+
+    handles, labels = axes.get_legend_handles_labels()
+    if not handles and not notes:
+        return 0.0
+    points = 72 / axes.figure.dpi
+    left_axis, bottom_axis = axes.yaxis.get_tightbbox(), axes.xaxis.get_tightbbox()
+    left = max(axes.bbox.x0 - left_axis.x0, 0) * points if left_axis else 0
+    below = max(axes.bbox.y0 - bottom_axis.y0, 0) * points if bottom_axis else 0
+    width = axes.bbox.width * points + left
+    font = FontProperties(size=rcParams["legend.fontsize"])
+    handle_width = 2.5 * font.get_size_in_points()
+    widest = handle_width + max((measure_text(label, font) for label in labels), default=0)
+    legend = axes.legend(
+        handles,
+        [_wrap_to_width(label, width - handle_width, font) for label in labels],
+        title="\n".join(_wrap_to_width(note, width, font) for note in notes),
+        title_fontsize=rcParams["legend.title_fontsize"] or font.get_size_in_points(),
+        ncols=max(1, int(width / (widest + font.get_size_in_points()))),
+        alignment="left",
+        frameon=False,
+        loc="upper left",
+        bbox_to_anchor=(0, 0),
+        bbox_transform=offset_copy(axes.transAxes, axes.figure, -left, -below - 3, "points"),
+        borderpad=0,
+        borderaxespad=0,
+        labelspacing=0.2,
+        columnspacing=1,
+        handlelength=2,
+        handletextpad=0.5,
+    )
+    legend.get_title().set_parse_math(False)
+    return float(legend.get_window_extent().height * points)
+
+
+def _shrink_into_cell(axes: Axes) -> None:
+    """Shrink the axes until their text is inside their cell of the figure's grid."""
+    from matplotlib.transforms import Bbox
+
+    if (spec := axes.get_subplotspec()) is None or spec.get_topmost_subplotspec() != spec:
+        return  # The caller chose the position.
+    rows, columns = spec.get_gridspec().get_geometry()
+    bottoms, tops, lefts, rights = spec.get_gridspec().get_grid_positions(axes.figure)
+    # The gap between two subplots belongs to the labels of the upper one, or of the right one.
+    cell = Bbox.from_extents(
+        rights[spec.colspan.start - 1] if spec.colspan.start else 0,
+        tops[spec.rowspan.stop] if spec.rowspan.stop < rows else 0,
+        lefts[spec.colspan.stop] if spec.colspan.stop < columns else 1,
+        bottoms[spec.rowspan.start - 1] if spec.rowspan.start else 1,
+    ).padded(-0.01)
+    used = axes.get_tightbbox().transformed(axes.figure.transSubfigure.inverted())
+    box = axes.get_position()
+    left, bottom = max(cell.x0 - used.x0, 0), max(cell.y0 - used.y0, 0)
+    if left < box.width and bottom < box.height:
+        axes.set_position(Bbox.from_extents(box.x0 + left, box.y0 + bottom, box.x1, box.y1))
+        axes.set_in_layout(True)  # `set_position` excludes axes from a later `tight_layout`.
+
+
+def _wrap_to_width(text: str, width: float, font: FontProperties) -> str:
+    """Break a text into lines of `width` points, at spaces and at the dots of a setting's path."""
+    lines = [""]
+    for word in re.split(r"(?<=[ \n])|(?<=[a-z]\.)(?=[a-z])", text.replace("\n", " ")):
+        if lines[-1] and measure_text((lines[-1] + word).rstrip(), font) > width:
+            lines.append("")
+        lines[-1] += word
+    return "\n".join(line.rstrip() for line in lines)
+
+
+def measure_text(text: str, font: FontProperties) -> float:
+    """Return the width of a line of text in points."""
+    from matplotlib.textpath import text_to_path
+
+    width, _, _ = text_to_path.get_text_width_height_descent(text, font, ismath=False)
+    return float(width)
