@@ -60,9 +60,9 @@ swarm.advance("70s")
 def find_times(kind, **fields):
     """Return the times of the matching trace records, in seconds since the crash."""
     return [
-        record.seconds - crashed_at
+        record.t - crashed_at
         for record in swarm.trace.records(kind)
-        if record.seconds > crashed_at
+        if record.t > crashed_at
         and all(record.get(name) == value for name, value in fields.items())
     ]
 

@@ -87,7 +87,7 @@ def run(
                 planted=scenario.x_mutant,
                 shares_objects=shares_objects,
             )
-        finished_run.check_recorded_digest()
+        finished_run._check_recorded_digest()
     elif end is None:
         from simswarm.hunt.result import perform
 

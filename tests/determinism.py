@@ -70,7 +70,7 @@ def saved(file: str, options: argparse.Namespace) -> str:
     run = play(load_scenario(ROOT / file, {"x-trace": options.level}, runnable=True))
     bundle = bundle_of(file, options.bundles)
     run.save(bundle)
-    bundle.with_suffix(".txt").write_text(format_story(run.story_lines()), encoding="utf-8")
+    bundle.with_suffix(".txt").write_text(format_story(run._story_lines()), encoding="utf-8")
     return run.digest
 
 

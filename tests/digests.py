@@ -64,7 +64,7 @@ def read_baseline() -> Baseline:
 def run_scenario(file: str) -> tuple[Result, str]:
     """Run a shipped scenario, and return its result and its story."""
     run = play(load_scenario(ROOT / file, {"x-trace": "normal"}, runnable=True))
-    return msgspec.convert(run.result, Result), format_story(run.story_lines())
+    return msgspec.convert(run.result, Result), format_story(run._story_lines())
 
 
 def format_story(lines: Iterable[Line]) -> str:

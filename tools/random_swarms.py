@@ -102,7 +102,7 @@ def late_tasks(run: Run, since: float) -> list[str]:
     created = [
         record
         for record in run.trace.records("task.state")
-        if record.get("from") is None and record.t / SECOND > since
+        if record.get("from") is None and record.t > since
     ]
     return [f"a task was created after the swarm had converged: {record}" for record in created[:1]]
 

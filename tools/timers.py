@@ -107,10 +107,10 @@ def _times(
     records: Sequence[TraceRecord], kind: str, since: float, **fields: object
 ) -> list[float]:
     return [
-        record.t / 1e9
+        record.t
         for record in records
         if record.kind == kind
-        and record.t / 1e9 >= since
+        and record.t >= since
         and (kind != "task.state" or record.get("from") != record.get("to"))
         and all(record.get(name) == value for name, value in fields.items())
     ]
@@ -132,7 +132,7 @@ def _elected(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
         if record.kind == "raft.role" and record.get("role") == "leader"
     ]
     if won[-1].get("term") == won[0].get("term") + 1:  # otherwise the first vote was refused
-        yield won[-1].t / 1e9 - start
+        yield won[-1].t - start
 
 
 def _down_after_election(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
@@ -149,9 +149,9 @@ def _restarted(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
         if record.kind != "task.state":
             continue
         if record.get("from") is None:
-            created[record.get("task")] = record.t / 1e9
+            created[record.get("task")] = record.t
         elif record.get("from") == record.get("to") and record.get("desired") == "running":
-            yield record.t / 1e9 - created[record.get("task")]
+            yield record.t - created[record.get("task")]
 
 
 def _update_steps(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
@@ -212,7 +212,7 @@ def run_chunk(number: int, seeds: Sequence[int]) -> list[float]:
         at = timer.moment + timer.spread * (seed * GOLDEN % 1)
         moment = {"events.it.at": f"{round(at * 1e6)}us"}
         run = play(load_scenario(timer.scenario, moment, runnable=True), seed=seed)
-        found += timer.read(run.records, round(at * 1e6) / 1e6)
+        found += timer.read(run._records, round(at * 1e6) / 1e6)
     return found
 
 

@@ -63,13 +63,13 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     """
     runner = ScenarioRunner.replay_until(scenario, at)
     trace = runner.world.trace
-    paths = TaskPaths(record for record in trace if record.t <= at)
+    paths = TaskPaths(record for record in trace if record.t_ns <= at)
     path = paths.find(name)
-    records = _list_task_records((record for record in trace if record.t <= at), path)
+    records = _list_task_records((record for record in trace if record.t_ns <= at), path)
     changes = [record for record in records if record.kind == "task.state"]
     last = changes[-1]
     placed = next((change for change in changes if change.get("to") == "assigned"), None)
-    decided = at if placed is None else placed.t - 1
+    decided = at if placed is None else placed.t_ns - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
         at_decision = runner if placed is None else ScenarioRunner.replay_until(scenario, decided)
@@ -96,8 +96,8 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         node=node,
         message=str(latest.get("message")),
         error=f"waits for volume {awaits[-1]}" if waits else str(latest.get("error")),
-        since=entered.t,
-        decided=at if placed is None else placed.t,
+        since=entered.t_ns,
+        decided=at if placed is None else placed.t_ns,
         decision=decision,
         path=path,
         is_container_gone=last.get("to") == "running" and (node, path.id) not in containers,

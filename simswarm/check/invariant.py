@@ -23,15 +23,20 @@ MAX_VIOLATIONS = 20
 
 
 class Violation(Value, frozen=True):
-    """A violation of an invariant. `at` is its time, in nanoseconds since t = 0."""
+    """A violation of an invariant."""
 
-    at: Instant
+    at_ns: Instant
     message: str
     entry: int | None = None
     """The index of the Raft log entry that the violation concerns, if there is one."""
 
+    @property
+    def at(self) -> float:
+        """The time of the violation, in seconds since time 0."""
+        return self.at_ns / 1e9
+
     def __str__(self) -> str:
-        return f"{self.message} ({self.at / 1e9:.3f} s)"
+        return f"{self.message} ({self.at:.3f} s)"
 
 
 class CannotCheck(Exception):
@@ -79,7 +84,7 @@ class Invariant:
         """
         self._origin += delay
         self.violations = [
-            replace(violation, at=violation.at - delay) for violation in self.violations
+            replace(violation, at_ns=violation.at_ns - delay) for violation in self.violations
         ]
 
     def on_deadline(self, key: str) -> None:

@@ -109,7 +109,7 @@ def save_page(finished_run: Run, path: Path) -> Path | None:
     from simswarm.report.viewer import build_raft_page, build_swarm_page
 
     finished_run.command = format_run_command(path)
-    recording = finished_run.recording()
+    recording = finished_run._recording()
     has_steps = finished_run.scenario.hunt is not None and recording.has_raft_steps
     page = build_raft_page(recording) if has_steps else build_swarm_page(recording)
     with OptionalOutput("the counterexample's page"):
@@ -131,13 +131,13 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     for line in format_necessity(counterexample):
         print_detail(line)
     print_detail()
-    show.print_run_story(finished_run.story_lines())
+    show.print_run_story(finished_run._story_lines())
     if isinstance(finished_run, HuntRun):
         from simswarm.report.viewer.narrative import Transcript, narrate
         from simswarm.report.viewer.raft_trace import extract_raft_steps
 
         # Only the recording has the full trace, with every message.
-        transcript = Transcript(extract_raft_steps(finished_run.recording().records))
+        transcript = Transcript(extract_raft_steps(finished_run._recording().records))
         steps = narrate(transcript, finished_run.outcome.entry, finished_run.outcome.values)
         for line in ("steps of the Raft members", *steps, ""):
             print_detail(line, wrap=False)

@@ -72,7 +72,7 @@ def explain(
         # A live run can't be replayed, so only its trace is available.
         with translate_bundle_errors(opened):
             records = opened.trace()
-        _explain_recorded_task((record for record in records if record.t <= moment), name)
+        _explain_recorded_task((record for record in records if record.t_ns <= moment), name)
         return
     explanation = explain_task(load_locked(opened.lock), name, moment)
     print_result(_encode_explanation(explanation), lambda: _print_explanation(explanation))

@@ -676,12 +676,12 @@ def _report_run(
     unsaved = ""
     try:
         if trace is not None:
-            write_trace(trace, finished_run.records)
+            write_trace(trace, finished_run._records)
         finished_run.save(path, live=True)
     except OSError as error:  # Still print the verdict if the files can't be saved.
         unsaved = f"{error.filename or path} can't be written: {error.strerror or error}"
         finished_run.result["bundle"] = None
-    show.print_run_story(finished_run.story_lines())
+    show.print_run_story(finished_run._story_lines())
     show.print_checks(finished_run)
     for name in (
         finished_run.result["live"].get("unchecked_invariants", ()) if state.verbose else ()

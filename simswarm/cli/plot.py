@@ -276,4 +276,4 @@ def _rerun_with_gossip(bundle: Bundle, end: float) -> Sequence[TraceRecord]:
     print_status("gossip was disabled in this run; repeating the run with gossip enabled")
     cluster = scenario.cluster.model_copy(update={"gossip": True})
     again = run(scenario.model_copy(update={"cluster": cluster}), bundle.result["seed"], until=end)
-    return again.records
+    return again._records

@@ -81,7 +81,7 @@ def _print_report(finished_run: Run) -> None:
     from simswarm.cli import show
 
     if state.format == "text":
-        show.print_run_story(finished_run.story_lines())
+        show.print_run_story(finished_run._story_lines())
         show.print_verdicts(finished_run)
 
 
@@ -120,12 +120,12 @@ def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
     if state.format != "text":
         print_json(result)
     elif is_identical:
-        steps, records = finished_run.result["events"], len(finished_run.records)
+        steps, records = finished_run.result["events"], len(finished_run._records)
         put(f"identical: {steps} steps, {records} trace records, digest {finished_run.digest}")
     else:
         put(f"different: the replay doesn't match {opened.path}")
         put(*format_changes(differences).splitlines())
-    if finished_run.recorded_digest is not None and finished_run.misses_recorded_digest:
+    if finished_run.recorded_digest is not None and finished_run._misses_recorded_digest:
         print_detail(finished_run.recorded_digest.message)
         return NOT_DETERMINISTIC
     return OK if is_identical else NOT_DETERMINISTIC
@@ -205,7 +205,7 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
         records += [
             record
             for record in later.world.trace
-            if record.t > end and record.kind in ("request.failed", "traffic.state")
+            if record.t_ns > end and record.kind in ("request.failed", "traffic.state")
         ]
     return [line for line in Story(scenario).tell(records) if line.t <= end]
 

@@ -178,7 +178,9 @@ def _suggest_sweep(finished_run: Run, arguments: Sequence[str]) -> str | None:
 def get_exit_code(finished_run: Run) -> int:
     """Return the exit code of a finished run."""
     return (
-        NOT_DETERMINISTIC if finished_run.misses_recorded_digest else VERDICTS[finished_run.verdict]
+        NOT_DETERMINISTIC
+        if finished_run._misses_recorded_digest
+        else VERDICTS[finished_run.verdict]
     )
 
 
@@ -353,7 +355,7 @@ def run_with_progress(
             is_formed = True
             (runner.play_to_end if was_interrupted else runner.play)(progress)
             finished_run = _end_run_early(runner) if was_interrupted else runner.finish()
-            finished_run.check_recorded_digest()
+            finished_run._check_recorded_digest()
     except Interrupted:
         if not is_formed:
             print_status(
@@ -420,7 +422,7 @@ def _save_bundle_and_trace(
                     remember_run(path)
             with OptionalOutput("the trace") as trace_file:
                 if trace is not None:
-                    write_trace(trace, finished_run.records)
+                    write_trace(trace, finished_run._records)
     except Interrupted:
         if finished_run.result["bundle"]:
             print_status(f"saved {finished_run.result['bundle']}")
@@ -457,10 +459,10 @@ def save_and_report_run(
 
     finished_run.command = show.format_run_command(*arguments, "--seed", finished_run.seed)
     is_complete = _save_bundle_and_trace(finished_run, out, trace, meta)
-    lines = finished_run.story_lines()
+    lines = finished_run._story_lines()
     if predict and not state.quiet:
-        lines = arrange_for_prediction(lines, finished_run.records)
-        show.print_run_story(lines, find_lines_to_predict(lines, finished_run.records))
+        lines = arrange_for_prediction(lines, finished_run._records)
+        show.print_run_story(lines, find_lines_to_predict(lines, finished_run._records))
     else:
         show.print_run_story(lines)
     show.print_checks(finished_run)

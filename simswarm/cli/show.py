@@ -228,7 +228,7 @@ def print_structured_result(run: Run) -> None:
         print_outcomes(f"simswarm run {run.scenario.name}", list(_collect_outcomes(run)))
         return
     if state.format == "ndjson":
-        for line in serialize_trace(run.records):
+        for line in serialize_trace(run._records):
             put(line.decode().rstrip("\n"))
     if state.format != "text":
         print_json(run.result)

@@ -168,7 +168,7 @@ def _run_scenario(name: str, scenario: Scenario, seed: int | None, set: list[str
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, format_bundle_name
 
     finished_run = run_with_progress(scenario, seed, None, with_header=False)
-    if finished_run.recorded_digest is not None and finished_run.misses_recorded_digest:
+    if finished_run.recorded_digest is not None and finished_run._misses_recorded_digest:
         print_status(f"warning: {finished_run.recorded_digest.message}", style="yellow")
     finished_run.command = format_run_command(
         *build_rerun_arguments(name, set), "--seed", finished_run.seed
@@ -219,7 +219,7 @@ def _read_with_full_trace(bundle: Bundle) -> Recording:
             f"{bundle.path} was made by simswarm {version} and runs differently in this version: "
             "view its scenario instead"
         )
-    return replace(again.recording(), command=bundle.command)
+    return replace(again._recording(), command=bundle.command)
 
 
 def has_display() -> bool:

@@ -67,9 +67,9 @@ def _find_first_different_step(
     run: Run, lock: str, checkpoints: Sequence[Checkpoint]
 ) -> Difference:
     """Repeat both runs, recording the steps after their last equal checkpoint."""
-    window = find_divergence_interval(run.checkpoints, checkpoints)
+    window = find_divergence_interval(run._checkpoints, checkpoints)
     if window is None:
-        last = min(len(run.checkpoints), len(checkpoints)) * INTERVAL
+        last = min(len(run._checkpoints), len(checkpoints)) * INTERVAL
         window = (last + 1, last + 10 * INTERVAL)
     request = {"lock": lock, "window": window}
     mine, other = (
@@ -137,7 +137,7 @@ def handle_request(request: Json) -> Json:
     return {
         "digest": run.digest,
         "trace_digest": run.result["trace_digest"],
-        "checkpoints": [(number, prefix.hex()) for number, prefix in run.checkpoints],
+        "checkpoints": [(number, prefix.hex()) for number, prefix in run._checkpoints],
         "records": msgspec.to_builtins(steps),
     }
 

@@ -77,15 +77,15 @@ class HuntRun(Run):
             result,
             outcome.records,
             invariants,
-            checkpoints=outcome.checkpoints,
+            _checkpoints=outcome.checkpoints,
             remarks=remarks,
         )
 
-    def recording(self) -> Recording:
+    def _recording(self) -> Recording:
         """Rerun the hunt with every message traced, and return the data for the HTML viewer."""
         with planted(self.finding.mutant):
             again = play(self.finding.plan, keep_trace=True, digest=False, level="full")
-        return replace(super().recording(), records=again.records)
+        return replace(super()._recording(), records=again.records)
 
     def lock(self) -> str:
         """Return the text of a scenario file that reproduces the run."""
@@ -155,7 +155,7 @@ def _build_result(
             "assumptions": [],
         },
         "verdict": VERDICTS[outcome.verdict],
-        "simulated_seconds": outcome.at / 1e9,
+        "simulated_seconds": outcome.at,
         "events": outcome.steps,
         "marks": {},
         "expectations": [],
@@ -224,7 +224,7 @@ def _build_invariants(outcome: Outcome) -> list[Invariant]:
         counts[outcome.invariant] = counts.get(outcome.invariant) or 1
     response_time = outcome.wrong_response.end if outcome.wrong_response else None
     invariants = {
-        name: Invariant(name, lambda: int(response_time or outcome.at)) for name in counts
+        name: Invariant(name, lambda: int(response_time or outcome.at_ns)) for name in counts
     }
     for name, invariant in invariants.items():
         invariant.checked = counts[name]

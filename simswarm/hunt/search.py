@@ -68,7 +68,7 @@ class Totals:
         self.add(
             Totals(
                 runs=1,
-                simulated=outcome.at,
+                simulated=outcome.at_ns,
                 steps=outcome.steps,
                 not_recoverable=outcome.verdict == NOT_RECOVERABLE,
                 unknown=outcome.verdict == UNKNOWN,

@@ -215,7 +215,7 @@ def _build_counterexample(
         write(updated),
         outcome.invariant,
         outcome.message,
-        outcome.at,
+        outcome.at_ns,
         outcome.digest,
         len(finding.plan.faults),
         tuple(format_fault(fault, plan) for fault in plan.faults),

@@ -137,7 +137,7 @@ class Finding:
             note = "  (not needed)" if needed is False else ""
             yield f"    {format_fault(fault, plan)}{note}"
         recovery = _describe_recovery(plan)
-        if recovery and self.outcome.at >= plan.fault_phase * MILLISECOND:
+        if recovery and self.outcome.at_ns >= plan.fault_phase * MILLISECOND:
             yield f"    {recovery}"
         if self.hash_seed.note:
             yield f"  {self.hash_seed.note}"
@@ -182,7 +182,9 @@ class Finding:
             code=self.as_test() if self.is_deterministic else "",
             input_files=list_source_files(self.subject),
         )
-        unrecorded = Step(self.outcome.at, "", "the steps of this run weren't recorded", fault=True)
+        unrecorded = Step(
+            self.outcome.at_ns, "", "the steps of this run weren't recorded", fault=True
+        )
         steps, opening = self.transcript.steps or [unrecorded], self.transcript.violating_step
         return build_protocol_page(heading, self.plan.names, steps, at_step=opening)
 

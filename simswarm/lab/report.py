@@ -39,8 +39,8 @@ class Report:
     """The settings from which the plans were generated."""
     runs: int = 0
     """The number of completed runs."""
-    simulated: int = 0
-    """The total simulated time of all runs, in nanoseconds."""
+    simulated: float = 0.0
+    """The total simulated time of all runs, in seconds."""
     verdicts: Counter[str] = field(default_factory=Counter)
     """The number of runs with each `Outcome.verdict`."""
     counters: Counter[str] = field(default_factory=Counter)
@@ -154,7 +154,7 @@ class Report:
 
     def _format_lines(self, *, as_options: bool) -> Iterator[str]:
         name = self.subject.name
-        runs = f"{self.runs} runs ({self.simulated / 1e9:,.0f} simulated seconds)"
+        runs = f"{self.runs} runs ({self.simulated:,.0f} simulated seconds)"
         if not self.findings:
             result = "UNDECIDED after" if self.why_undecided else "nothing found in"
             yield f"{name}: {result} {runs}"

@@ -396,7 +396,7 @@ def _run_with_availability_check(runner: _PlanRunner, plan: Plan) -> tuple[Plan,
         return fault_free, serving
     if has_written and outcome.verdict == PASSED:
         return plan, outcome
-    later = postpone_faults(plan, min(serving.at // MILLISECOND, MAX_DELAY))
+    later = postpone_faults(plan, min(serving.at_ns // MILLISECOND, MAX_DELAY))
     return later, runner.run(later)
 
 
@@ -488,7 +488,7 @@ def _shrink_finding(
             finding.is_deterministic = False
             return
         fault_free = Plan(seed=plan.seed, members=plan.members)
-        if outcome.at:
+        if outcome.at_ns:
             shrinker.shrink()
             if shrinker.is_exhausted:
                 finding.why_not_minimal = f"the budget of {budget} runs was used up"

@@ -47,7 +47,7 @@ def mask_run(run: Run) -> Run:
     """Return a finished live run without its scenario's secret values."""
     checks = [check["name"] for check in (*run.result["expectations"], *run.result["invariants"])]
     mask = build_masker(run.scenario, (*checks, *run.result["services"], *run.result["marks"])).mask
-    records = mask(list(run.records))
+    records = mask(list(run._records))
     for invariant in run.invariants:
         invariant.violations, invariant.stopped = mask((invariant.violations, invariant.stopped))
     return replace(

@@ -255,7 +255,7 @@ class RealTimeRunner(ScenarioRunner):
         gap = self._live.first_gap
         if gap is None or result.verdict != "fail":
             return result
-        if result.at is not None and result.at < gap.since - self._live.origin:
+        if result.at_ns is not None and result.at_ns < gap.since - self._live.origin:
             return result
         message = f"{result.message}, perhaps because {gap.text}"
         return replace(result, verdict="undecided", message=message)

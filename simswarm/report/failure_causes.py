@@ -20,7 +20,7 @@ def describe_cause(failure: TraceRecord, history: RunHistory) -> str:
     if not failure.get("callee_down"):
         return cause
     age = failure.get("age" if failure.kind == "traffic.state" else "duration")
-    began = failure.t - round(age * SECOND)
+    began = failure.t_ns - round(age * SECOND)
     has_served_throughout = any(
         container.is_listening and container.is_healthy and container.changed_at <= began
         for container in history.running.values()

@@ -87,16 +87,16 @@ class RunHistory:
         self._latest[node, record.kind] = record
         match record.kind:
             case "fault.begin":
-                fault = FaultSpan(self._latest[node, record.get("cause")], record.t)
+                fault = FaultSpan(self._latest[node, record.get("cause")], record.t_ns)
                 self.faults.append(fault)
                 self.active_faults[record.get("id")] = fault
             case "fault.end" if record.get("id") in self.active_faults:
-                self.active_faults.pop(record.get("id")).end = record.t
+                self.active_faults.pop(record.get("id")).end = record.t_ns
             case "engine.container" | "engine.health" | "engine.listen":
                 self._on_container_record(record)
             case "raft.role":
                 self._end_role(record)
-                role = RoleSpan(node, record.get("role"), record.get("term"), record.t)
+                role = RoleSpan(node, record.get("role"), record.get("term"), record.t_ns)
                 self.roles.append(role)
                 self.current_roles[node] = role
             case "node.manager" if record.get("action") == "stop":
@@ -127,24 +127,24 @@ class RunHistory:
                     node=record.node,
                     service=record.get("service"),
                     image=record.get("image") or "",
-                    start=record.t,
-                    changed_at=record.t,
+                    start=record.t_ns,
+                    changed_at=record.t_ns,
                     is_healthy=record.get("healthy") is not False,
                 )
         elif action in ("die", "remove"):
             del self.running[task]
-            container.end = record.t
+            container.end = record.t_ns
             outage = self.outages.get(record.node)
             if outage and outage.kind == "process.crash" and outage.get("containers") is None:
                 container.crash = outage
         elif record.kind == "engine.health":
-            container.is_healthy, container.changed_at = record.get("healthy"), record.t
+            container.is_healthy, container.changed_at = record.get("healthy"), record.t_ns
         elif record.kind == "engine.listen":
-            container.is_listening, container.changed_at = record.get("listening"), record.t
+            container.is_listening, container.changed_at = record.get("listening"), record.t_ns
 
     def _end_role(self, record: TraceRecord) -> None:
         if role := self.current_roles.pop(record.node, None):
-            role.end = record.t
+            role.end = record.t_ns
 
     def _discard_node_objects_after(self, index: int) -> None:
         for name, objects in self._node_objects.items():

@@ -71,7 +71,7 @@ class TaskListings:
         self.ended: dict[str, float] = {}
         """Maps a task id to the time at which its container stopped."""
         for record in records:
-            t, node = record.seconds, record.node
+            t, node = record.t, record.node
             match record.kind:
                 case "overlay.record":
                     network, id = record.get("network"), record.get("task")

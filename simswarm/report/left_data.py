@@ -75,7 +75,7 @@ class LeftBehindDataFinder:
             case "volume.existing":
                 self._existing.setdefault(str(record.get("volume")), []).append(record.node)
             case "task.data" if record.get("slot") or record.get("service") in self._jobs:
-                return self._on_container_start(record.t, record.node, record)
+                return self._on_container_start(record.t_ns, record.node, record)
         return None
 
     def _on_container_start(

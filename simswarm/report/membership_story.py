@@ -35,16 +35,16 @@ class MembershipNarrator:
         subject, action = str(record.get("subject")), str(record.get("action"))
         if action == "add" and record.node == subject:
             # Initial members announce themselves, again if they restart with an empty log.
-            if record.t == 0:
+            if record.t_ns == 0:
                 self._votes[subject] = True
             return
         before = dict(self._votes)
         change = self._apply_change(subject, action)
         if self._votes == before:  # A new leader may report its predecessor's last change again.
             return
-        if record.t != self._changed_at:
-            self._changed_at, self._lines = record.t, []
-        self._lines.append((self._add_line(record.t), f"{subject} {change}"))
+        if record.t_ns != self._changed_at:
+            self._changed_at, self._lines = record.t_ns, []
+        self._lines.append((self._add_line(record.t_ns), f"{subject} {change}"))
         votes = list(self._votes.values())
         count = "" if None in votes else f": {plural(votes.count(True), 'voter')}"
         for set_text, text in self._lines:

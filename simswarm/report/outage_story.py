@@ -102,9 +102,9 @@ class OutageNarrator:
         for flow, failure in self._last_failures.items():
             # Even during an outage, the failures of a slow flow are one interval apart.
             quiet_time = max(MIN_QUIET_TIME, 2 * self._dater.get_request_interval(flow))
-            if end - failure.t >= quiet_time:
+            if end - failure.t_ns >= quiet_time:
                 requests = self._describe_flow(failure)
-                text = f"no {requests} have failed since {failure.t / SECOND:.1f}s"
+                text = f"no {requests} have failed since {failure.t:.1f}s"
                 self._add_line(end, f"{text}, but a recovery isn't confirmed", "")
         self._last_failures.clear()
 

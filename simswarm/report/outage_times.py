@@ -53,13 +53,13 @@ class OutageDater:
     def on_record(self, record: TraceRecord) -> OutageChange | None:
         """Process one record, and return the change whose time is now known, if there is one."""
         if record.kind in _FAULT_KINDS:
-            self._fault_times.append(record.t)
+            self._fault_times.append(record.t_ns)
         elif record.kind == "request.failed":
             return self._on_failed_request(record)
         elif record.kind == "traffic.state":
             if record.get("state") == "ok":
                 return OutageChange(self._date_recovery(record), record)
-            self._outages.setdefault(record.get("flow"), _Outage(record.t)).undated = record
+            self._outages.setdefault(record.get("flow"), _Outage(record.t_ns)).undated = record
         return None
 
     def get_request_interval(self, flow: str) -> Duration:
@@ -70,7 +70,7 @@ class OutageDater:
         outage = self._outages.get(record.get("flow"))
         if outage is None:
             return None
-        sent = record.t - round(record.get("duration") * SECOND)
+        sent = record.t_ns - round(record.get("duration") * SECOND)
         outage.last_sent = max(outage.last_sent, sent)
         state, outage.undated = outage.undated, None
         if state is None:
@@ -102,4 +102,4 @@ class OutageDater:
 
 def _get_recorded_time(record: TraceRecord) -> Instant:
     age: float = record.get("age")
-    return record.t - round(age * SECOND)
+    return record.t_ns - round(age * SECOND)

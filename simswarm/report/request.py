@@ -38,7 +38,7 @@ def explain_request(
     if not own:
         return None
     *calls, request = own
-    history = RunHistory(takewhile(lambda record: record.t <= request.t, records))
+    history = RunHistory(takewhile(lambda record: record.t_ns <= request.t_ns, records))
     lines = [_format_request_summary(request, history, scenario)]
     if not calls and request.node:
         lines.append(f"request entered at {request.node}, {ROUTE_DESCRIPTIONS[request.get('via')]}")
@@ -56,7 +56,7 @@ def _format_request_summary(
     request: TraceRecord, history: RunHistory, scenario: Scenario | None
 ) -> str:
     subject = f"request {request.get('request')} to {request.get('service')}"
-    sent = f"sent at {request.seconds - request.get('duration'):.1f} s"
+    sent = f"sent at {request.t - request.get('duration'):.1f} s"
     attempts = f" and {request.get('attempts')} attempts" if request.get("attempts") > 1 else ""
     after = f"after {_format_duration(request)}{attempts}"
     if not request.get("error"):
@@ -97,7 +97,7 @@ def _describe_call(
     ]
     connected = call.get("sent") + call.get("duration") - call.get("age")
     additions = (change for change in reversed(changes) if change.get("action") == "add")
-    added = next((change for change in additions if change.seconds <= connected), None)
+    added = next((change for change in additions if change.t <= connected), None)
     yield from _describe_dns_lookups(call, added)
     if call.get("answerer"):
         yield f"{call.get('answerer')} on {call.get('target')} accepted the request"
@@ -107,10 +107,10 @@ def _describe_call(
     later = (
         change
         for change in changes
-        if change.seconds > call.get("sent") and change.get("action") != "add"
+        if change.t > call.get("sent") and change.get("action") != "add"
     )
     if not call.get("answerer") and (removed := next(later, None)):
-        yield f"{entry} removed that address from its tables at {removed.seconds:.1f} s"
+        yield f"{entry} removed that address from its tables at {removed.t:.1f} s"
 
 
 def _describe_dns_lookups(call: TraceRecord, added: TraceRecord | None) -> Iterator[str]:
@@ -118,7 +118,7 @@ def _describe_dns_lookups(call: TraceRecord, added: TraceRecord | None) -> Itera
     entry, balancer, address = call.node, call.get("balancer"), call.get("address")
     task = address
     if added is not None:
-        task = f"{address} ({_format_task_name(added)}, known since {added.seconds:.1f} s)"
+        task = f"{address} ({_format_task_name(added)}, known since {added.t:.1f} s)"
     if call.get("name"):
         yield f"DNS of {entry}: {call.get('name')} -> {balancer or task or 'no entry'}"
     elif call.get("caller") and (balancer or task):

@@ -101,7 +101,7 @@ class _ServiceState:
         elif record.get("to") in ENDED and desired != "ready" and not self.is_job:
             state_before, desired_before = self.tasks[id]
             if desired_before == "ready" or (desired_before == "running" and state_before in LIVE):
-                self.exits[slot] = record.t
+                self.exits[slot] = record.t_ns
 
     def set_spec(self, replicas: int | None, image: str) -> None:
         """Record the replica count and the image of a new spec."""
@@ -327,14 +327,14 @@ class ServiceNarrator:
             service.waits.pop(id, None)
         service.track_exit(record)
         service.set_task(id, state, desired)
-        self._observe_count(service, record.t)
+        self._observe_count(service, record.t_ns)
         self._track_task_record(record)
         has_ended = state != record.get("from") and state in ENDED
         if has_ended and (state != "complete" or not service.is_job):
             # Docker is polled, so one record may show a task's end and Swarm's reaction to it.
             was_replaced = previous_desired in ("shutdown", "remove")
             self._report_task_exit(service, record, was_replaced=was_replaced)
-        self._changed[service.name] = record.t
+        self._changed[service.name] = record.t_ns
 
     def _track_task_record(self, record: TraceRecord) -> None:
         """Keep a task's latest record, and update the tasks that should run on its node."""
@@ -351,7 +351,7 @@ class ServiceNarrator:
 
     def track_containers(self, record: TraceRecord) -> None:
         """Note that a task's container has stopped. Other records only advance the time."""
-        self._now = record.t
+        self._now = record.t_ns
         if record.kind == "engine.container" and record.get("action") == "die":
             task = record.get("task")
             if known := self._task_records.get(task):
@@ -379,10 +379,10 @@ class ServiceNarrator:
                 f"is unhealthy on {record.node}: it never passed a health check and is stopped"
             )
         need = self._needs.get(id)
-        if need is not None and record.t - need.t <= CAUSE_WINDOW:
+        if need is not None and record.t_ns - need.t_ns <= CAUSE_WINDOW:
             description += f"; {_describe_dependency(need)}"
         overload = self._overloads.pop(id, None)
-        if overload is not None and record.t - overload.t <= CAUSE_WINDOW:
+        if overload is not None and record.t_ns - overload.t_ns <= CAUSE_WINDOW:
             description += f"; {describe_overload(overload)}"
         self._unhealthy[id] = description
 
@@ -403,7 +403,7 @@ class ServiceNarrator:
         self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
-        self._observe_count(service, record.t)
+        self._observe_count(service, record.t_ns)
         for known in (self._healthy, self._unhealthy, self._needs, self._overloads):
             known.pop(id, None)
 
@@ -412,7 +412,7 @@ class ServiceNarrator:
         error = str(record.get("error") or "")
         service = self._get_service_state(str(record.get("service", "")))
         if error:
-            service.waits[str(record.get("task"))] = record.t, error
+            service.waits[str(record.get("task"))] = record.t_ns, error
             self._waiting[service.name] = None
 
     def _report_blocked_tasks(self, service: _ServiceState, limit: Instant | None) -> None:
@@ -440,26 +440,26 @@ class ServiceNarrator:
         if action == "remove" or (service.running == service.wanted and not service.updating):
             # The count would have lasted without this change.
             self._report_counts(service)
-            self._report_exits_without_restart(service, record.t - SETTLING_TIME)
+            self._report_exits_without_restart(service, record.t_ns - SETTLING_TIME)
         if action == "update" and service.replicas not in (None, replicas) and not service.is_job:
             scale = f"from {service.replicas} to {plural(replicas, 'replica')}"
-            self._add_line(record.t, f"{service.name} is scaled {scale}")
+            self._add_line(record.t_ns, f"{service.name} is scaled {scale}")
         service.set_spec(replicas, str(record.get("image")))
         if action != "remove" and str(record.get("mode")).endswith("-job"):
             service.is_job, service.settled = True, False
             service.iteration = record.get("iteration")
             if action != "create":
                 cause = "is updated without changes" if action == "rerun" else "is updated"
-                self._add_line(record.t, f"{service.name} {cause}: the job runs again")
+                self._add_line(record.t_ns, f"{service.name} {cause}: the job runs again")
         if action == "create" and self._up:
             amount = "one task" if replicas is None else _format_task_count(int(replicas))
             if service.is_job:
                 amount += " to complete"
             image = strip_image_digest(str(record.get("image")))
             tasks = f"{amount} of {image}{' per node' if replicas is None else ''}"
-            self._add_line(record.t, f"{service.name} is deployed: {tasks}")
+            self._add_line(record.t_ns, f"{service.name} is deployed: {tasks}")
         elif action == "remove":
-            self._add_line(record.t, f"{service.name} is removed")
+            self._add_line(record.t_ns, f"{service.name} is removed")
             self._services.pop(service.name, None)
             self._open.pop(service.name, None)
             self._changed.pop(service.name, None)
@@ -474,7 +474,7 @@ class ServiceNarrator:
         why = message
         for word in message.split(" "):
             if word in self._task_records:
-                self._blamed_at.setdefault(word, record.t)
+                self._blamed_at.setdefault(word, record.t_ns)
                 why = why.replace(word, self._identify_task(word))
         # Every change of the spec clears the update status, and the updater then sets it again.
         begins = "continues with the new spec" if service.is_scaled_during_update else "begins"
@@ -493,7 +493,7 @@ class ServiceNarrator:
             )
         service.updating = state in ("updating", "rollback_started")
         if sentence:
-            self._add_line(record.t, sentence)
+            self._add_line(record.t_ns, sentence)
 
     def _identify_task(self, id: str) -> str:
         """Describe a task so that it can't be mistaken for another task of its slot."""
@@ -631,12 +631,12 @@ class ServiceNarrator:
                 f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {reason}"
             )
         stopped_at = self._get_stop_time(record.get("task"))
-        if stopped_at is not None and record.t - stopped_at > MAX_REPORT_DELAY:
+        if stopped_at is not None and record.t_ns - stopped_at > MAX_REPORT_DELAY:
             sentence += f" (reported only now; it stopped at {stopped_at / SECOND:.1f}s)"
         tail = "; further failures are not shown" if service.failures == MAX_REPEATS else ""
         # A polled task has the time of its last write, which may follow the rollback it caused.
         blamed_at = self._blamed_at.get(str(record.get("task")))
-        self._add_line(record.t if blamed_at is None else blamed_at - 1, f"{sentence}{tail}")
+        self._add_line(record.t_ns if blamed_at is None else blamed_at - 1, f"{sentence}{tail}")
 
 
 def describe_convergence(record: TraceRecord) -> str:
@@ -721,8 +721,8 @@ class SecretNarrator:
         """Add or extend the story line for a secret's delivery to, or removal from, a node."""
         key = (record.kind, str(record.get("secret", "")))
         group = self._open.get(key)
-        if group is None or record.t - group.since > GROUPING_WINDOW:
-            group = self._open[key] = _SecretDeliveryLine(record.t, self._write(record.t))
+        if group is None or record.t_ns - group.since > GROUPING_WINDOW:
+            group = self._open[key] = _SecretDeliveryLine(record.t_ns, self._write(record.t_ns))
         service = str(record.get("service"))
         for name, names in ((record.node, group.nodes), (service, group.services)):
             if name not in names:

@@ -215,7 +215,7 @@ class Story:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process one record, and add any lines that result from it."""
-        self._last_record_at = record.t
+        self._last_record_at = record.t_ns
         self._history.on_record(record)
         handler = self._handlers.get(record.kind)
         if record.kind == "process.boot":
@@ -225,13 +225,13 @@ class Story:
             if len(self._indexes) > RECENT_INDEXES:
                 del self._indexes[next(iter(self._indexes))]
         if record.kind == "traffic.state":
-            self._services.report_due_changes(record.t)
+            self._services.report_due_changes(record.t_ns)
         self._outages.on_record(record)
         self._services.track_containers(record)
         if handler is not None:
             if record.kind != "raft.role":  # An isolated manager campaigns all the time.
-                self._outages.note_change(record.t)
-            self._services.report_due_changes(record.t)
+                self._outages.note_change(record.t_ns)
+            self._services.report_due_changes(record.t_ns)
             self._is_silent = bool(self._patches.nodes) and self._patches.is_redundant(record)
             handler(record)
             self._is_silent = False
@@ -240,16 +240,16 @@ class Story:
 
     def _on_data_conflict(self, record: TraceRecord) -> None:
         text = f"{record.get('message')}, which can damage the data"
-        self._add_line_with_repeat_limit(record.t, f"conflict {record.get('service')}", text, "")
+        self._add_line_with_repeat_limit(record.t_ns, f"conflict {record.get('service')}", text, "")
 
     def _on_broken_connection(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
         text = f"a connection to {service} through {record.node} breaks: {cause}"
-        self._add_line_with_repeat_limit(record.t, f"connection {service} {cause}", text, "")
+        self._add_line_with_repeat_limit(record.t_ns, f"connection {service} {cause}", text, "")
 
     def _on_oom_kill(self, record: TraceRecord) -> None:
         key = f"memory {record.get('service')} {record.get('cause')}"
-        self._add_line_with_repeat_limit(record.t, key, describe_oom_kill(record))
+        self._add_line_with_repeat_limit(record.t_ns, key, describe_oom_kill(record))
 
     def _on_container_action(self, record: TraceRecord) -> None:
         """Report a SIGKILL that completes a stop. A forced removal has no `stop` record.
@@ -258,10 +258,10 @@ class Story:
         """
         if cleanup := self._services.describe_lost_task_cleanup(record):
             key = f"lost {record.get('service')} {record.get('action')}"
-            self._add_line_with_repeat_limit(record.t, key, cleanup, "")
+            self._add_line_with_repeat_limit(record.t_ns, key, cleanup, "")
         task, action = str(record.get("task")), record.get("action")
         if action == "kill":
-            self._kill_times[task] = record.t
+            self._kill_times[task] = record.t_ns
         elif action == "stop" and task in self._kill_times:
             text = (
                 f"{format_task_name(record)} is killed on {record.node}: "
@@ -282,24 +282,24 @@ class Story:
             dropped_by.remove(record.node)
             text = "" if dropped_by else f"gossip: {subject} has rejoined the gossip group"
         if text:
-            self._add_line_with_repeat_limit(record.t, f"gossip {subject}", text, "")
+            self._add_line_with_repeat_limit(record.t_ns, f"gossip {subject}", text, "")
 
     def _on_undecryptable_gossip(self, record: TraceRecord) -> None:
         source = record.get("source")
         text = f"gossip: {record.node} can't decrypt messages from {source}; their keys differ"
-        self._add_line_with_repeat_limit(record.t, "gossip keys", text, "")
+        self._add_line_with_repeat_limit(record.t_ns, "gossip keys", text, "")
 
     def _on_context_free_record(self, record: TraceRecord) -> None:
         text = SENTENCES[record.kind](record)
         if text:
-            self._add_line(record.t, text)
+            self._add_line(record.t_ns, text)
 
     def _on_registry_fault(self, record: TraceRecord) -> None:
         """Report the expiry of an outage. Any other change is reported by its event."""
         if record.get("undone"):
             continues = "a registry outage ends, but another one continues"
             text = continues if record.get("down") else "the registry is up again"
-            self._add_line(record.t, text, self._event)
+            self._add_line(record.t_ns, text, self._event)
 
     def _on_network_heal(self, record: TraceRecord) -> None:
         """Report what has healed, which may be only a part of the network."""
@@ -315,7 +315,7 @@ class Story:
             text = "a network fault ends" if active - {record.get("fault")} else text
         elif not self._nodes.issubset(targets):
             text += f" for {' '.join(targets)}"
-        self._add_line(record.t, text)
+        self._add_line(record.t_ns, text)
 
     def advance(self, now: Instant) -> None:
         """Add the lines that are due at the time `now`, in a run that is still in progress."""
@@ -390,10 +390,10 @@ class Story:
         leader = str(record.get("leader", ""))
         self._services.reset_baseline()
         if not leader:
-            self._add_line(record.t, "the machines are up; there is no swarm yet")
+            self._add_line(record.t_ns, "the machines are up; there is no swarm yet")
             return
         self._managers[leader] = self._leaders[leader] = None
-        self._add_line(record.t, f"swarm is up, leader {leader}, term {record.get('term')}")
+        self._add_line(record.t_ns, f"swarm is up, leader {leader}, term {record.get('term')}")
 
     def _on_converged(self, record: TraceRecord) -> None:
         """Replace the lines of the initial deployment by a summary. Keep invariant violations."""
@@ -401,40 +401,40 @@ class Story:
         self._repeat_counts.clear()
         self._failed_attempts.clear()
         self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
-        self._add_line(record.t, describe_convergence(record))
+        self._add_line(record.t_ns, describe_convergence(record))
 
     def _on_scenario_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""
         ending = self._endings.on_record(record)
         if record.get("undone"):
-            self._event, self._event_at = f"{id} ends" if id else "", record.t
+            self._event, self._event_at = f"{id} ends" if id else "", record.t_ns
             if ending:
-                self._add_line(record.t, ending, self._event)
+                self._add_line(record.t_ns, ending, self._event)
             if record.get("action") == "crash":
                 self._report_wiped_managers(record)
             return
         if record.get("action") in ("container", "crash"):
             self._services.on_fault()
-        if record.t != self._event_at:
+        if record.t_ns != self._event_at:
             self._concurrent_events.clear()
-        self._event, self._event_at = str(id), record.t
+        self._event, self._event_at = str(id), record.t_ns
         if record.get("action") in (*COMMANDS, "docker"):
             self._concurrent_events[self._event] = None
         if record.get("action") in REPORTED_BY_EFFECT and not record.get("remark"):
             return
         command = text if record.get("action") == "docker" else ""
-        self._add_line(record.t, str(record.get("remark") or text), self._event, command=command)
+        self._add_line(record.t_ns, str(record.get("remark") or text), self._event, command=command)
 
     def _report_wiped_managers(self, record: TraceRecord) -> None:
         """Report the machines that don't boot at the end of a crash."""
         for node in record.get("targets"):
             if node in self._wiped and node in self._members.values():
                 text = f"{node} stays off: it has lost its disk, but is still a Raft member"
-                self._add_line(record.t, text, self._event)
+                self._add_line(record.t_ns, text, self._event)
 
     def _on_patch_step(self, record: TraceRecord) -> None:
         if text := self._patches.describe_step(record):
-            self._add_line(record.t, text, "")
+            self._add_line(record.t_ns, text, "")
         self._services.is_brief = bool(self._patches.nodes)
 
     def _on_command_result(self, record: TraceRecord) -> None:
@@ -447,7 +447,7 @@ class Story:
                 self._failed_attempts[event, command] += 1
             self._concurrent_events.pop(event, None)
             self._add_line_with_repeat_limit(
-                record.t,
+                record.t_ns,
                 f"call {command}",
                 text,
                 event,
@@ -456,14 +456,14 @@ class Story:
             )
             return
         if record.get("event") == self._event:
-            self._responded_at = record.t
+            self._responded_at = record.t_ns
         if failures := self._failed_attempts.pop((event, command), 0):
             text = f"{command}: succeeds after {plural(failures, 'failed attempt')}"
-            self._add_line_with_repeat_limit(record.t, f"success {command}", text, event)
+            self._add_line_with_repeat_limit(record.t_ns, f"success {command}", text, event)
 
     def _on_invariant_violation(self, record: TraceRecord) -> None:
         text = f"{record.get('name')} is violated: {record.get('message')}"
-        insort(self.lines, Line(record.t, text, alarm=True), key=attrgetter("t"))
+        insort(self.lines, Line(record.t_ns, text, alarm=True), key=attrgetter("t"))
 
     def _on_stuck_update(self, record: TraceRecord) -> None:
         service, node = record.get("service"), record.get("assigned")
@@ -472,14 +472,14 @@ class Story:
         if record.get("state") == "starting":
             fate = f"was still starting when {node} was lost"
         text = f"the update of {service} waits for {name}, which {fate}"
-        insort(self.lines, Line(record.t, text, alarm=True, is_timed=True), key=attrgetter("t"))
+        insort(self.lines, Line(record.t_ns, text, alarm=True, is_timed=True), key=attrgetter("t"))
 
     def _on_secret_driver(self, record: TraceRecord) -> None:
         error, secret = record.get("message"), record.get("secret")
         if error:
             text = f"secret {secret} isn't provided for {record.get('service')}: "
             self._add_line_with_repeat_limit(
-                record.t, f"driver {secret}", text + truncate_to_one_line(str(error))
+                record.t_ns, f"driver {secret}", text + truncate_to_one_line(str(error))
             )
 
     def _on_volume_operation(self, record: TraceRecord) -> None:
@@ -487,20 +487,20 @@ class Story:
         if error:
             volume, action, node = record.get("volume"), record.get("action"), record.node
             text = f"{node} can't {action} volume {volume}: {truncate_to_one_line(str(error))}"
-            self._add_line_with_repeat_limit(record.t, f"volume {volume} {action}", text)
+            self._add_line_with_repeat_limit(record.t_ns, f"volume {volume} {action}", text)
 
     def _on_task_awaiting_volume(self, record: TraceRecord) -> None:
         service, volumes = record.get("service"), record.get("volumes")
         if volumes:
             text = f"a task of {service} waits on {record.node} for volume {volumes}"
-            self._add_line_with_repeat_limit(record.t, f"awaits {service} {volumes}", text)
+            self._add_line_with_repeat_limit(record.t_ns, f"awaits {service} {volumes}", text)
 
     # ── Raft ─────────────────────────────────────────────────────────────────────────────────
 
     def _on_request_timeout(self, record: TraceRecord) -> None:
         kind = "snapshot" if record.get("snapshot") else "Raft message"
         text = f"a {kind} from {record.node} to {record.get('subject')} times out: slow link"
-        self._add_line_with_repeat_limit(record.t, text, text)
+        self._add_line_with_repeat_limit(record.t_ns, text, text)
 
     def _on_raft_role_change(self, record: TraceRecord) -> None:
         role, node = record.get("role"), record.node
@@ -509,28 +509,30 @@ class Story:
             return
         if role == "leader":
             if self._no_leader_line is not None:
-                gap = record.t - self._no_leader_line.t
+                gap = record.t_ns - self._no_leader_line.t
                 how_long = f" for {format_span(gap)}"
                 if self._leader_without_quorum is not None:
                     how_long += f", plus the time that {self._leader_without_quorum} had no quorum"
                 self._no_leader_line.text = self._describe_no_leader(how_long)
-                self._no_leader_line.outcome_at = record.t
+                self._no_leader_line.outcome_at = record.t_ns
                 self._no_leader_line = None
             self._leader_without_quorum = None
             again = " again" if node in self._leaders else ""
             group = " of the abandoned managers" if node in self._abandoned else ""
-            self._add_line(record.t, f"{node} is leader{group}{again}, term {record.get('term')}")
+            self._add_line(
+                record.t_ns, f"{node} is leader{group}{again}, term {record.get('term')}"
+            )
             self._record_election(node)
         elif node in self._leaders:
             if node not in self._down:
-                self._add_line(record.t, describe_step_down(record))
+                self._add_line(record.t_ns, describe_step_down(record))
             self._leader_without_quorum = node if record.get("cause") == "no_quorum" else None
-            self._record_leader_loss(node, record.t)
+            self._record_leader_loss(node, record.t_ns)
         elif record.get("cause") and self._leaders:  # a successor was elected in the meantime
-            self._add_line(record.t, describe_step_down(record))
+            self._add_line(record.t_ns, describe_step_down(record))
         elif role == "follower" and node in self._down:
             del self._down[node]
-            self._add_line(record.t, f"{node} is back, now follower")
+            self._add_line(record.t_ns, f"{node} is back, now follower")
 
     def _on_manager_change(self, record: TraceRecord) -> None:
         """Report that a node stops being a manager, which also ends its leadership."""
@@ -539,13 +541,13 @@ class Story:
         node = record.node
         if record.get("raft_id") is None:
             # The record is from Docker's log, which has the same line when dockerd shuts down.
-            self._add_line(record.t, f"{node}'s manager stops")
+            self._add_line(record.t_ns, f"{node}'s manager stops")
         else:
             self._managers.pop(node, None)
             self._abandoned.discard(node)
-            self._add_line(record.t, f"{node} stops being a manager")
+            self._add_line(record.t_ns, f"{node} stops being a manager")
         if node in self._leaders:
-            self._record_leader_loss(node, record.t)
+            self._record_leader_loss(node, record.t_ns)
 
     def _record_election(self, winner: str) -> None:
         """Replace the leader of the winner's group, which may not know that it was deposed."""
@@ -571,28 +573,28 @@ class Story:
             self._wiped.add(node)
             self._abandoned.discard(node)
         if record.get("reason"):
-            self._add_line_with_repeat_limit(record.t, f"stop {node}", describe_crash(record))
+            self._add_line_with_repeat_limit(record.t_ns, f"stop {node}", describe_crash(record))
         else:
-            self._add_line(record.t, describe_crash(record))
+            self._add_line(record.t_ns, describe_crash(record))
         if node in self._leaders:
-            self._record_leader_loss(node, record.t)
+            self._record_leader_loss(node, record.t_ns)
 
     def _on_daemon_stopping(self, record: TraceRecord) -> None:
         if record.get("containers"):
             self._add_line(
-                record.t, f"{record.node}'s dockerd is shutting down and stops its containers"
+                record.t_ns, f"{record.node}'s dockerd is shutting down and stops its containers"
             )
             if record.node in self._leaders:
-                self._record_leader_loss(record.node, record.t)
+                self._record_leader_loss(record.node, record.t_ns)
 
     def _on_restart(self, record: TraceRecord) -> None:
         if record.node in self._wiped and not self._raft_alone:
             self._wiped.remove(record.node)
             self._down.pop(record.node, None)
             self._managers.pop(record.node, None)
-            self._add_line(record.t, f"{record.node} has booted with an empty disk")
+            self._add_line(record.t_ns, f"{record.node} has booted with an empty disk")
         elif record.node not in self._managers:  # a manager is back when it reports its role
-            self._add_line(record.t, f"{record.node} has booted")
+            self._add_line(record.t_ns, f"{record.node} has booted")
 
     def _format_node(self, record: TraceRecord) -> str:
         """Return the name of the node object that the current record is about."""
@@ -604,17 +606,17 @@ class Story:
         if record.get("from") is not None:
             # A promoted node may never join the Raft group, so that step has its own line.
             change = "is promoted to manager" if role == "manager" else f"is a {role} now"
-            self._add_line(record.t, f"{self._format_node(record)} {change}")
+            self._add_line(record.t_ns, f"{self._format_node(record)} {change}")
         elif subject in self._joined:
             text = f"{subject} joins the swarm again as a {role}, with a new node ID"
             if self._history.count_node_objects(subject) > 1:
                 text += f"; the old {subject} stays listed until it is removed"
-            self._add_line(record.t, text)
+            self._add_line(record.t_ns, text)
             self._services.on_node_replaced(subject)
         self._joined.add(subject)
 
     def _on_node_removed(self, record: TraceRecord) -> None:
-        self._add_line(record.t, f"{self._format_node(record)} is removed from the swarm")
+        self._add_line(record.t_ns, f"{self._format_node(record)} is removed from the swarm")
 
     def _on_node_state(self, record: TraceRecord) -> None:
         subject, state, was = self._format_node(record), record.get("to"), record.get("from")
@@ -625,10 +627,10 @@ class Story:
             )
             tasks = "task" if count == 1 else "tasks"
             lost = f": Swarm considers its {tasks} lost" if count else ""
-            self._add_line(record.t, f"{subject} is down{why}{lost}")
+            self._add_line(record.t_ns, f"{subject} is down{why}{lost}")
         elif state == "ready" and was == "down":
             self._down.pop(str(subject), None)
-            self._add_line(record.t, f"{subject} is ready again")
+            self._add_line(record.t_ns, f"{subject} is ready again")
 
     def _on_availability_change(self, record: TraceRecord) -> None:
         if record.get("from") is None:
@@ -643,14 +645,14 @@ class Story:
             "pause": f"gets no new tasks and keeps {tasks}" if count else "gets no new tasks",
             "active": "accepts tasks again; rescheduled tasks don't move back",
         }
-        self._add_line(record.t, f"{self._format_node(record)} {descriptions.get(to, to)}")
+        self._add_line(record.t_ns, f"{self._format_node(record)} {descriptions.get(to, to)}")
 
     def _on_cannot_rejoin(self, record: TraceRecord) -> None:
         why = "the manager is locked and needs the unlock key"
         if record.kind != "node.locked":
             why = truncate_to_one_line(str(record.get("message")))
         self._add_line_with_repeat_limit(
-            record.t, f"away {record.node}", f"{record.node} can't rejoin: {why}"
+            record.t_ns, f"away {record.node}", f"{record.node} can't rejoin: {why}"
         )
 
     def _on_membership_change(self, record: TraceRecord) -> None:
@@ -677,11 +679,11 @@ class Story:
                 change += f", including the old {subject}, which still counts for the quorum"
             elif any(id > raft_id for id in namesakes):
                 subject = f"the old {subject}"
-            self._add_line(record.t, f"{subject} {change}")
+            self._add_line(record.t_ns, f"{subject} {change}")
 
     def _on_forced_new_cluster(self, record: TraceRecord) -> None:
         """Report that a manager forced a new cluster, and how many committed changes are lost."""
-        self._raft_groups[record.node] = record.t
+        self._raft_groups[record.node] = record.t_ns
         self._abandoned = self._managers.keys() - {record.node}
         own_ids = [id for id, name in self._members.items() if name == record.node]
         self._members = dict.fromkeys(own_ids[-1:], record.node)
@@ -694,7 +696,7 @@ class Story:
             )
             lost = f"; {changes} lost with the other managers"
         self._add_line(
-            record.t, f"{record.node} forces a new cluster from its committed state{lost}"
+            record.t_ns, f"{record.node} forces a new cluster from its committed state{lost}"
         )
         self._indexes.clear()
         self._services.roll_back(last_index)
@@ -708,7 +710,7 @@ class Story:
         )
         waited = f"{WEDGE_TIMEOUT // SECOND} s"
         self._add_line(
-            record.t, f"{record.node}'s store has been stalled for {waited}: {consequence}"
+            record.t_ns, f"{record.node}'s store has been stalled for {waited}: {consequence}"
         )
 
 
@@ -718,7 +720,7 @@ def arrange_for_prediction(lines: Sequence[Line], records: Iterable[TraceRecord]
     An alarm follows the other lines of its instant, and omits an outcome that a later scenario
     event may have influenced.
     """
-    events = [record.t for record in records if record.kind == "event"]
+    events = [record.t_ns for record in records if record.kind == "event"]
     arranged = []
     for _, simultaneous in groupby(lines, attrgetter("time")):
         for line in sorted(simultaneous, key=attrgetter("alarm")):
@@ -733,7 +735,7 @@ def find_lines_to_predict(lines: Sequence[Line], records: Iterable[TraceRecord])
     These are the alarms, and the first consequence of each scenario event. Other than for an alarm,
     there is no pause between lines that show the same time.
     """
-    events = [record.t for record in records if record.kind == "event"]
+    events = [record.t_ns for record in records if record.kind == "event"]
     indexes, asked = [], 0
     for index, (before, line) in enumerate(pairwise(lines), 1):
         happened = bisect_right(events, before.t)

@@ -171,7 +171,7 @@ def plot_failed_requests(
     flows: dict[str, Counter[int]] = {}
     for record in records:
         if record.kind == "request.failed":
-            sent = round(record.seconds - record.get("duration"), 6)
+            sent = round(record.t - record.get("duration"), 6)
             flows.setdefault(record.get("flow") or record.get("service"), Counter())[int(sent)] += 1
     for number, (flow, counts) in enumerate(sorted(flows.items())):
         seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
@@ -253,7 +253,7 @@ def build_event_labels(
     marks: list[tuple[float, str]] = []
     last_event = -inf
     for record in records:
-        t, kind = record.seconds, record.kind
+        t, kind = record.t, record.kind
         if kind == "event":
             last_event = t
             name = f"{record.get('id')}: " if record.get("id") else ""
@@ -308,7 +308,7 @@ def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[Expo
 
     for record in records:
         object_type, _, step = record.kind.partition(".")
-        t, node = max(record.seconds, 0.0), record.node
+        t, node = max(record.t, 0.0), record.node
         if record.kind == "process.crash":
             for key in [key for key in held if key[1] == node]:
                 close(key, t)

@@ -164,6 +164,6 @@ def _describe_failures(run: Run) -> Iterator[str]:
         yield f"undecided  {line}"
     if run.why_undecided:
         yield f"undecided  {run.why_undecided}"
-    if run.recorded_digest is not None and run.misses_recorded_digest:
+    if run.recorded_digest is not None and run._misses_recorded_digest:
         yield f"undecided  {run.recorded_digest.message}"
     yield from (f"assumed  {line}" for line in run.assumption_lines())

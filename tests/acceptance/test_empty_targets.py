@@ -88,6 +88,6 @@ def test_an_image_that_is_changed_again_and_again_with_overlap_breaks_nothing():
 
 def test_a_replaced_task_is_not_reported_as_a_drop_in_running_tasks():
     run = played("{at: 5s, crash: w1}", until=40)
-    lines = [line.text for line in Story().tell(run.records)]
+    lines = [line.text for line in Story().tell(run.trace)]
     assert any("w1 is down" in line for line in lines)
     assert not any("web 2 -> 1" in line or "web 1 -> 2" in line for line in lines)

@@ -62,6 +62,6 @@ def test_a_docker_command_that_reads_a_special_file_fails(special, tmp_path):
     (tmp_path / "secret.yaml").write_text(SCENARIO + SECRET.replace("FILE", "special"))
     done = simswarm.run(tmp_path / "secret.yaml")
     reason = "is a directory" if special == "folder" else special
-    assert any(f"open special: {reason}".encode() in record.line() for record in done.records)
+    assert any(f"open special: {reason}".encode() in record.line() for record in done.trace)
     assert [premise.cause for premise in done.unmet_premises] == ["command"]
     assert run(["replay", str(done.save(tmp_path / "x.swrun"))]) == 3

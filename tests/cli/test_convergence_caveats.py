@@ -37,7 +37,7 @@ def test_a_count_of_current_tasks_is_explained_outside_the_trace(run):
     finished = run(LONG_MONITOR)
     remark = "web has 3 running, but only 0 with the current spec"
     assert remark in finished.result["expectations"][-1]["message"]
-    assert not any(remark in record.get("message", "") for record in finished.records)
+    assert not any(remark in record.get("message", "") for record in finished.trace)
 
 
 def test_a_sweep_notes_an_interrupted_stable_period(run):

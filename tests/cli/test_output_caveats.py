@@ -67,7 +67,7 @@ def test_replay_labels_its_view_and_a_time_past_the_end(output_after_run, to, is
 def test_the_story_says_when_an_exit_is_reported_late(events, is_late):
     image = 'images: {"web:1": {exit: {after: 10s, code: 1}}}'
     finished = simswarm.run(f"{SWARM}{image}\nuntil: 20s\nevents: {events}\n")
-    exits = [line.text for line in finished.story_lines() if "fails on w1" in line.text]
+    exits = [line.text for line in finished._story_lines() if "fails on w1" in line.text]
     assert ("reported only now" in exits[0]) is is_late
 
 

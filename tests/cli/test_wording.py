@@ -104,7 +104,7 @@ def test_too_few_eligible_nodes_for_the_replicas_get_a_hint():
 
 def test_plots_name_an_event_by_its_id():
     event = "{id: release, at: 1s, deploy: {services: {web: {image: 'x:1'}}}}"
-    records = simswarm.run(f"{SMALL}events: [{event}]").records
+    records = simswarm.run(f"{SMALL}events: [{event}]").trace
     assert build_event_labels(records, RunHistory(records)) == [(1.0, "release: stack deploy")]
 
 

@@ -605,7 +605,7 @@ def test_client_oracles_detect_client_visible_bugs_on_their_own():
     assert outcome.wrong_response.op == "read"
     run = HuntRun(load_scenario(write(Finding(STALE))), Finding(STALE), outcome, 0)
     (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
-    assert round(violation["at"] * 1e9) == outcome.wrong_response.end < outcome.at
+    assert round(violation["at"] * 1e9) == outcome.wrong_response.end < outcome.at_ns
     with planted(KVStateMachine, "snapshot", lambda self: b""):
         assert play(QUIET, oracles="client").verdict == PASSED
 

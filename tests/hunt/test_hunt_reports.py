@@ -48,7 +48,7 @@ def test_a_saved_finding_names_its_network_once(network):
 
 def test_a_full_trace_has_the_answers_to_clients_and_so_has_its_replay():
     run = simswarm.run(STALE_READ, set={"x-trace": "full"})
-    assert any(record.kind == "client.answer" for record in run.records)
+    assert any(record.kind == "client.answer" for record in run.trace)
     assert simswarm.run(run.lock()).result["trace_digest"] == run.result["trace_digest"]
 
 

@@ -103,7 +103,7 @@ def test_a_crashed_member_stays_down_for_its_whole_time(fault):
     assert fault.down > 2 * plan.max_election_timeout
     records = [record for record in play(plan, keep_trace=True).records if record.node == "m1"]
     crashed, restarted = (
-        next(record.t for record in records if record.kind == kind)
+        next(record.t_ns for record in records if record.kind == kind)
         for kind in ("process.crash", "process.restart")
     )
     assert restarted - crashed == fault.down * MILLISECOND

@@ -227,7 +227,7 @@ def fails_with(*needed: type) -> object:
     def judge(plan: Plan) -> Outcome:
         kinds = [type(fault) for fault in plan.faults]
         if all(kind in kinds for kind in needed):
-            return Outcome(VIOLATED, "made up", at=10**10)
+            return Outcome(VIOLATED, "made up", at_ns=10**10)
         return Outcome("passed")
 
     return judge

@@ -252,7 +252,7 @@ def test_events_after_a_violation_are_removed(monkeypatch):
     # an invariant that breaks 12 s into the run, if somebody was paused before
     def broken(runner, *rest):
         run = finish(runner)
-        paused = [record for record in run.records if record.kind == "process.pause"]
+        paused = [record for record in run.trace if record.kind == "process.pause"]
         if paused and runner.end >= 12 * SECOND:
             run.invariants[0].clock = lambda: 12 * SECOND
             run.invariants[0].fail("made up")

@@ -19,7 +19,7 @@ def run_events(*events: str) -> Run:
 
 
 def tell(*events: str) -> list[str]:
-    return [line.text for line in run_events(*events).story_lines()]
+    return [line.text for line in run_events(*events)._story_lines()]
 
 
 @pytest.mark.parametrize(

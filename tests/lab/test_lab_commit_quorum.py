@@ -56,7 +56,7 @@ def test_a_commit_on_a_minority_is_blamed_on_the_member_that_commits(event):
 
 def test_a_member_that_is_down_still_stores_its_entries():
     outcome = lab.run_plan(Scripted, make_plan(3, "{at: 180ms, crash: m2, for: 500ms}"))
-    assert outcome.at > 300_000_000
+    assert outcome.at_ns > 300_000_000
 
 
 @pytest.mark.parametrize("saves", [True, False])

@@ -350,7 +350,7 @@ expect:
     ]
     assert done.result["live"]["kind"] == "docker"
     assert done.result["raft"]["leader"] == "m1"
-    changes = [record for record in done.records if record.kind == "task.state"]
+    changes = [record for record in done.trace if record.kind == "task.state"]
     assert [
         change.get("assigned") for change in changes if change.get("desired") == "shutdown"
     ] == ["w1"]

@@ -105,7 +105,7 @@ class Sink:
         world.on_raft = lambda manager, seen: self.log.append((manager, seen))
 
     def on_record(self, record: TraceRecord) -> None:
-        self.log.append((record.t, record.node, record.kind))
+        self.log.append((record.t_ns, record.node, record.kind))
 
 
 @pytest.fixture

@@ -116,8 +116,8 @@ def test_requests_succeed_from_the_start_until_a_power_loss_silences_them(machin
     errors = {flow["name"]: set(flow["errors"]) for flow in run.result["traffic"]}
     assert errors["proxied"] <= {"timed out"}
     assert errors["named"] <= {"timed out", "unknown host"}
-    (crash,) = (record.t for record in run.trace if record.kind == "process.crash")
-    assert all(record.t > crash for record in run.trace if record.kind == "request.failed")
+    (crash,) = (record.t_ns for record in run.trace if record.kind == "process.crash")
+    assert all(record.t_ns > crash for record in run.trace if record.kind == "request.failed")
     # The verdict is given when the run ends, so its record is the easiest one to lose.
     assert [record for record in run.trace if record.kind == "expect"]
     if not any("unmeasured" in note for note in run.result["warnings"]):

@@ -50,9 +50,9 @@ def list_verdicts(run: simswarm.Run) -> list[str]:
 def find_times(run: simswarm.Run, kind: str, **fields: str) -> list[float]:
     """Return the times of the matching records, from the start of the update at 10 s onwards."""
     return [
-        record.seconds
+        record.t
         for record in run.trace.records(kind)
-        if record.seconds >= 10 and fields.items() <= dict(record.fields).items()
+        if record.t >= 10 and fields.items() <= dict(record.fields).items()
     ]
 
 

@@ -44,10 +44,10 @@ def test_the_manager_whose_timer_runs_out_first_campaigns_at_that_time(fault):
         campaign = next(
             record
             for record in session.world.trace
-            if record.kind == "raft.role" and record.t > 6 * SECOND
+            if record.kind == "raft.role" and record.t_ns > 6 * SECOND
         )
         assert (campaign.node, campaign.get("role")) == (first.node, "candidate")
-        assert campaign.t == pytest.approx((6 + first.remaining) * SECOND, abs=MILLISECOND)
+        assert campaign.t_ns == pytest.approx((6 + first.remaining) * SECOND, abs=MILLISECOND)
 
 
 def test_reading_the_timers_does_not_change_the_simulation():

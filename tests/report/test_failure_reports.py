@@ -86,4 +86,4 @@ def test_a_failed_run_shows_failed_commands_and_observed_values():
     condition = "raft.members == 3"
     run = run_with_failed_command({"at_end": condition}, {"eventually": condition})
     assert all(result.message.endswith("raft.members is 1") for result in run.expectations)
-    assert any("service rm nothing failed: " in line.text for line in run.story_lines())
+    assert any("service rm nothing failed: " in line.text for line in run._story_lines())

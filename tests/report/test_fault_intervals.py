@@ -89,7 +89,7 @@ def list_shaded_intervals(run):
 
 def list_viewer_intervals(run):
     builder = RunDataBuilder(run.scenario)
-    builder.add(run.records)
+    builder.add(run.trace)
     faults = builder.build(END * SECOND)["faults"]
     return [(start / 1000, END if end is None else end / 1000) for start, end, _ in faults]
 
@@ -129,7 +129,7 @@ def test_a_demoted_manager_has_no_role_in_the_plot():
 def test_the_viewer_labels_each_fault_with_its_sentence():
     run = run_events(["at: 1s, pause: w1", "at: 2s, crash: w1", "at: 3s, partition: [w2]"])
     builder = RunDataBuilder(run.scenario)
-    builder.add(run.records)
+    builder.add(run.trace)
     assert builder.build(END * SECOND)["faults"] == [
         (1000, 2000, "w1 freezes"),
         (2000, None, "w1 loses power"),

@@ -40,9 +40,7 @@ events:
 until: 90s
 """
     run = simswarm.run(SCENARIO.replace("PORTS", "['80:80']") + events)
-    first, second = (
-        line.text for line in Story().tell(run.records) if "succeed again" in line.text
-    )
+    first, second = (line.text for line in Story().tell(run.trace) if "succeed again" in line.text)
     assert "most frequent cause" not in first
     assert "most frequent cause" in second
     assert "no packets pass" not in second
@@ -57,7 +55,7 @@ traffic: [{name: shop via app, to: web, rate: 1/s}, {to: web, rate: 1/s}, {to: w
 events: [{at: 20s, scale: {web: 0}}]
 until: 30s
 """)
-    assert {line.text.partition(" fail: ")[0] for line in run.story_lines()} >= {
+    assert {line.text.partition(" fail: ")[0] for line in run._story_lines()} >= {
         "shop via app requests to web",
         "requests to web",
         "requests to web via ingress (2)",

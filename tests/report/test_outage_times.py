@@ -26,10 +26,10 @@ def test_a_long_timeout_does_not_delay_the_recovery():
     rest = "traffic: [{to: web, rate: 5/s, timeout: 30s}]\nevents: [{at: 5s, crash: w2}]\n"
     run = simswarm.run(SCENARIO + rest + "until: 50s")
     failed = run.trace.records("request.failed")
-    last_sent = max(record.t - round(record.get("duration") * SECOND) for record in failed)
-    (line,) = [line for line in run.story_lines() if "succeed again" in line.text]
+    last_sent = max(record.t_ns - round(record.get("duration") * SECOND) for record in failed)
+    (line,) = [line for line in run._story_lines() if "succeed again" in line.text]
     assert line.t == last_sent + 200 * MILLISECOND
-    (track,) = build_call_graph(run.scenario, run.records)["breaks"]
+    (track,) = build_call_graph(run.scenario, run.trace)["breaks"]
     assert track[-1] == [pytest.approx(line.t / MILLISECOND, abs=1), None]
 
 

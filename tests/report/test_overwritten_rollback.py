@@ -39,7 +39,7 @@ def rolled_back():
 
 
 def test_the_story_does_not_call_the_update_complete(rolled_back):
-    story = "\n".join(line.text for line in Story().tell(rolled_back.records))
+    story = "\n".join(line.text for line in Story().tell(rolled_back.trace))
     assert "update of web is complete" not in story
     assert "web stays rolled back" in story
 

@@ -59,8 +59,8 @@ def list_running_counts(records) -> list[tuple[int, int, int]]:
             states = (record.get("to", None), record.get("desired", None))
             is_running[record.get("task")] = states == ("running", "running")
             if (count := sum(is_running.values())) != changes[-1][1]:
-                changes.append((record.t, count))
-    ends = [t for t, _ in changes[1:]] + [records[-1].t]
+                changes.append((record.t_ns, count))
+    ends = [t for t, _ in changes[1:]] + [records[-1].t_ns]
     return [(start, end, count) for (start, count), end in zip(changes, ends, strict=True)]
 
 
@@ -68,9 +68,9 @@ def list_running_counts(records) -> list[tuple[int, int, int]]:
 @pytest.mark.parametrize("seed", range(40))
 def test_count_lines_match_the_running_counts_of_the_trace(seed):
     run = simswarm.run(generate_scenario(seed))
-    periods = list_running_counts(run.records)
+    periods = list_running_counts(run.trace)
     stated = [(0, 0)]
-    for line in run.story_lines():
+    for line in run._story_lines():
         if match := COUNT_LINE.match(line.text):
             before, after = int(match[1]), int(match[2])
             assert before == stated[-1][1] != after, line
@@ -105,7 +105,7 @@ def test_each_task_that_is_not_restarted_is_counted_when_it_exits():
 @pytest.mark.slow
 def test_recoveries_from_faults_are_told_after_failures_are_no_longer_shown():
     events = [*map(kill, range(20, 160, 20)), "{at: 170s, crash: w1}"]
-    lines = simswarm.run(write_scenario("replicas: 3", events, 220)).story_lines()
+    lines = simswarm.run(write_scenario("replicas: 3", events, 220))._story_lines()
     assert Counter(line.text for line in lines)["all 3 web tasks run"] == 1 + len(events)
 
 
@@ -113,7 +113,7 @@ def test_recoveries_from_faults_are_told_after_failures_are_no_longer_shown():
 def test_a_count_that_includes_the_containers_of_a_crashed_node_says_so():
     deploy = "replicas: 3, restart_policy: {condition: none}"
     events = ["{at: 20s, crash: w1}", kill(22, "web.w2")]
-    lines = simswarm.run(write_scenario(deploy, events, 60)).story_lines()
+    lines = simswarm.run(write_scenario(deploy, events, 60))._story_lines()
     assert [line.text for line in lines if "->" in line.text] == [
         "web 3 -> 2 tasks: the exited task is not restarted "
         "(Swarm's count includes 1 stopped container)",
@@ -123,11 +123,11 @@ def test_a_count_that_includes_the_containers_of_a_crashed_node_says_so():
 
 @pytest.mark.slow
 def test_a_container_that_is_targeted_by_task_id_is_named_by_slot_and_node():
-    records = simswarm.run(write_scenario("replicas: 1", [], 10)).records
+    records = simswarm.run(write_scenario("replicas: 1", [], 10)).trace
     task = [record for record in records if record.kind == "task.state"][-1]
     run = simswarm.run(write_scenario("replicas: 1", [kill(9, f"web.{task.get('task')}")], 10))
     sentence = f"container web.1 on {task.get('assigned')} exits with 137"
-    assert sentence in [line.text for line in run.story_lines()]
+    assert sentence in [line.text for line in run._story_lines()]
 
 
 @pytest.mark.slow

@@ -44,7 +44,9 @@ def run():
 
 
 def follow(run, reference, seconds):
-    return TaskPaths(record for record in run.trace if record.t <= seconds * SECOND).find(reference)
+    return TaskPaths(record for record in run.trace if record.t_ns <= seconds * SECOND).find(
+        reference
+    )
 
 
 def describe(path, component):
@@ -158,7 +160,7 @@ def test_scaling_down_is_decided_by_the_new_leader(run):
 
 def test_steps_that_a_trace_lacks_are_marked_and_not_invented(run):
     kept = ("task.state", "service.spec", "engine.container")
-    records = [record for record in run.trace if record.kind in kept and record.t < 14 * SECOND]
+    records = [record for record in run.trace if record.kind in kept and record.t_ns < 14 * SECOND]
     path = TaskPaths(records).find("web.1")
     unrecorded = [step.component for step in path.steps if step.status == "unrecorded"]
     assert unrecorded == ["dispatcher", "worker"]
@@ -168,7 +170,7 @@ def test_steps_that_a_trace_lacks_are_marked_and_not_invented(run):
 
 @pytest.mark.parametrize(("count", "is_shown"), [(1, True), (2, False)])
 def test_an_http_request_is_shown_unless_another_could_be_the_cause(run, count, is_shown):
-    records = [record for record in run.trace if record.kind != "call" and record.t < 2 * SECOND]
+    records = [record for record in run.trace if record.kind != "call" and record.t_ns < 2 * SECOND]
     fields = (("method", "POST /v1.41/services/create"), ("duration", 1.5))
     records += [create_trace_record(2 * SECOND, "m2", "call", fields)] * count
     text = describe(TaskPaths(records).find("web.1"), "API")

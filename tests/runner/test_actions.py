@@ -235,7 +235,7 @@ def test_an_action_takes_effect_and_appears_in_the_story(verb):
     run = run_example(verb).run
     assert run.verdict == "pass", run.why_undecided
     assert any(record.get("id") == "example" for record in run.trace.records("event"))
-    assert "event example" in [line.remark for line in run.story_lines()]
+    assert "event example" in [line.remark for line in run._story_lines()]
 
 
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
@@ -245,7 +245,7 @@ def test_an_action_that_accepts_a_duration_is_undone(verb):
 
 @pytest.mark.parametrize("verb", LASTING_FAULTS)
 def test_a_fault_has_an_interval_for_plots_and_the_viewer(verb):
-    (fault,) = RunHistory(run_example(verb).run.records).faults
+    (fault,) = RunHistory(run_example(verb).run.trace).faults
     assert fault.start == 5 * SECOND
     assert fault.end == 6 * SECOND or verb == "crash"  # A crashed node is down until it has booted.
     assert describe_fault_span(fault)

@@ -52,8 +52,7 @@ def flow_of(done: Run) -> dict[str, Any]:
 
 def failures(done: Run) -> list[dict[str, Any]]:
     return [
-        dict(record.fields)
-        | {"sent": record.t / SECOND - record.get("duration"), "entry": record.node}
+        dict(record.fields) | {"sent": record.t - record.get("duration"), "entry": record.node}
         for record in done.trace.records("request.failed")
     ]
 
@@ -184,7 +183,7 @@ def test_a_request_fails_with_its_dependency_and_the_story_reports_it_once():
     assert {
         (failure["caller"], failure["callee"], failure["cause"]) for failure in failures(done)
     } == {("web", "db", "db is down")}
-    told = [line.text for line in Story().tell(done.records) if "customers" in line.text]
+    told = [line.text for line in Story().tell(done.trace) if "customers" in line.text]
     assert told == ["customers of web fail: db is down (timed out)"]
     assert flow_of(done)["reached"] == ["db", "web"]
 
@@ -376,9 +375,9 @@ def test_requests_go_to_a_dead_entry_node_until_the_balancer_notices(balancer, e
 def test_the_balancer_takes_a_node_back_after_two_good_checks():
     flow = {"entry": "w2", "balancer": {"check": "1s", "failures": 1}, "timeout": "100ms"}
     done = run({"web": WEB}, flow, events=[{"at": "2s", "pause": "w2", "for": "3s"}])
-    changes = [record for record in done.trace.records("traffic.balancer") if record.t > 0]
+    changes = [record for record in done.trace.records("traffic.balancer") if record.t_ns > 0]
     assert [change.get("action") for change in changes] == ["drop", "restore"]
-    assert 6 <= changes[1].t / SECOND <= 7
+    assert 6 <= changes[1].t <= 7
     assert causes(done) == {"w2 is frozen", "the load balancer has dropped all nodes"}
 
 

@@ -39,9 +39,9 @@ def test_the_first_deploy_lies_before_time_0_and_is_no_outage():
     (task,) = done.result["services"]["web"]["tasks"]
     (listens,) = done.trace.records("engine.listen")
     assert task["created"] < task["started"] < -299
-    assert -SECOND < listens.t < 0
+    assert -SECOND < listens.t_ns < 0
     assert done.result["raft"]["leader_changes"][0]["at"] < task["created"]
-    assert [record.t for record in done.records] == sorted(record.t for record in done.records)
+    assert [record.t_ns for record in done.trace] == sorted(record.t_ns for record in done.trace)
     assert done.story() == ["    0.0s  swarm has converged, leader m1: web runs 1 task"]
 
 
@@ -73,7 +73,7 @@ def test_the_run_begins_when_the_stacks_count_as_ready(service, image, opening):
     done = simswarm.run(text(service, image, "until: 1s"))
     assert done.verdict == "pass"
     assert done.story()[0].endswith(opening)
-    assert not [record for record in done.trace.records("engine.container") if record.t >= 0]
+    assert not [record for record in done.trace.records("engine.container") if record.t_ns >= 0]
 
 
 @pytest.mark.slow
@@ -106,7 +106,7 @@ def test_a_missing_external_network_is_the_reason():
 
 def test_never_makes_no_allowance_for_the_first_deploy():
     done = simswarm.run(text(more="until: 2s\nexpect: [{never: services.web.running < 2}]"))
-    assert (done.verdict, done.expectations[0].at) == ("fail", 0)
+    assert (done.verdict, done.expectations[0].at_ns) == ("fail", 0)
 
 
 def test_explain_repeats_a_decision_from_before_time_0():
@@ -126,7 +126,7 @@ def test_a_run_that_never_began_can_be_shown_at_any_time():
 def test_a_fork_is_the_same_run_up_to_its_moment():
     scenario = load_scenario(text(more="until: 9s"))
     runs = play(scenario), play(fork_scenario(scenario, 5 * SECOND, ["scale: {web: 2}"]))
-    plain, fork = ([record for record in run.records if record.t < 5 * SECOND] for run in runs)
+    plain, fork = ([record for record in run.trace if record.t_ns < 5 * SECOND] for run in runs)
     assert plain == fork
     assert runs[0].digest != runs[1].digest
 
@@ -143,7 +143,7 @@ def test_violations_are_dated_from_time_0_while_the_clock_runs_on():
     invariant.fail("early")
     invariant.move_origin(10)
     invariant.fail("late")
-    assert [violation.at for violation in invariant.violations] == [-7, 2]
+    assert [violation.at_ns for violation in invariant.violations] == [-7, 2]
 
 
 def test_progress_is_reported_while_it_waits_and_can_end_the_wait():
@@ -179,7 +179,7 @@ def test_a_swarm_that_is_not_formed_is_refused():
 
 def test_plots_name_a_deploy_by_its_id():
     event = "events: [{id: v2, at: 1s, deploy: {stack: {services: {web: {image: 'web:2'}}}}}]"
-    records = simswarm.run(text(more=f"until: 2s\n{event}")).records
+    records = simswarm.run(text(more=f"until: 2s\n{event}")).trace
     assert build_event_labels(records, RunHistory(records)) == [(1.0, "v2: stack deploy")]
 
 

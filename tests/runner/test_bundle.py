@@ -51,7 +51,7 @@ def test_a_bundle_holds_what_its_contract_says(run, bundle):
     assert bundle.result["digest"] == run.digest
     assert bundle.result["bundle"] == str(bundle.path)
     assert bundle.meta["model_version"] == MODEL_VERSION
-    assert list(bundle.lines()) == [record.line() for record in run.records]
+    assert list(bundle.lines()) == [record.line() for record in run.trace]
     assert [view["t"] for view in bundle.views] == sorted(view["t"] for view in bundle.views)
     assert (
         bundle.views[-1]["services"]["web"]["running"] == run.result["services"]["web"]["running"]
@@ -83,8 +83,8 @@ def test_a_bundle_name_contains_scenario_seed_and_digest(run):
 
 
 def test_a_trace_file_is_compressed_by_its_name(run, tmp_path):
-    write_trace(tmp_path / "a.ndjson", run.records)
-    write_trace(tmp_path / "b.ndjson.gz", run.records)
+    write_trace(tmp_path / "a.ndjson", run.trace)
+    write_trace(tmp_path / "b.ndjson.gz", run.trace)
     plain = (tmp_path / "a.ndjson").read_bytes()
     assert gzip.decompress((tmp_path / "b.ndjson.gz").read_bytes()) == plain
     assert json.loads(plain.splitlines()[0])["t"] < 0

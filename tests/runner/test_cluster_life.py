@@ -8,7 +8,6 @@ import simswarm
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import TaskState
 
 HEAD = """
@@ -239,7 +238,7 @@ def test_a_worker_removed_by_force_stops_its_containers(networks, last):
     swarm.docker("node rm --force w1")
     swarm.advance(10)
     ends = {
-        record.get("service"): record.t / SECOND - removed
+        record.get("service"): record.t - removed
         for record in swarm.trace.records("engine.container")
         if record.node == "w1" and record.get("action") == "die"
     }

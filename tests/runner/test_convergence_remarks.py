@@ -30,7 +30,7 @@ def test_the_crash_of_an_idle_worker_is_not_reported_as_a_recovery():
     assert "stayed converged after the event (never disturbed up to 10.0 s)" in converged.message
     (note,) = describe_run(run)
     assert "`random(running(SERVICE))`" in note
-    assert not any(line.text.endswith(": ") for line in Story().tell(run.records))
+    assert not any(line.text.endswith(": ") for line in Story().tell(run.trace))
 
 
 @pytest.mark.parametrize(
@@ -47,9 +47,9 @@ def test_services_that_were_hit_are_not_called_undisturbed(event, after):
 def test_convergence_names_the_node_that_registered_last():
     run = run_event("crash: leader")
     (converged,) = run.expectations
-    *_, last = (record for record in run.records if record.kind == "node.state")
+    *_, last = (record for record in run.trace if record.kind == "node.state")
     node = last.get("subject")
-    assert f"waited until {last.t / 1e9:.1f} s for {node} to become ready" in converged.message
+    assert f"waited until {last.t:.1f} s for {node} to become ready" in converged.message
 
 
 def test_a_slow_update_names_its_event_its_short_stable_period_and_its_last_wait():
@@ -58,7 +58,7 @@ def test_a_slow_update_names_its_event_its_short_stable_period_and_its_last_wait
     (converged,) = run.expectations
     assert "but that lasted only" in converged.message
     assert "for a surplus task of api to stop" in converged.message
-    remarks = {line.text: line.remark for line in Story().tell(run.records)}
+    remarks = {line.text: line.remark for line in Story().tell(run.trace)}
     assert remarks["update of api begins"] == "event it at 5.0s"
 
 

@@ -157,7 +157,7 @@ def test_converged_is_dated_at_the_first_instant_of_the_stable_span(stage):
     stage.wait(24)
     assert checker.verdict == "pass"
     outcome = checker.outcome()
-    assert (outcome.at, outcome.measured, outcome.margin) == (18 * SECOND, 8.0, 22.0)
+    assert (outcome.at_ns, outcome.measured, outcome.margin) == (18 * SECOND, 8.0, 22.0)
     assert outcome.message == "8.0 s (within 30 s, margin 22.0 s)"
     assert [told.name for told in stage.told] == ["calm"]
 
@@ -174,7 +174,7 @@ def test_a_span_that_breaks_before_its_time_does_not_count(stage):
     stage.start(1)
     stage.look()
     stage.wait(20)
-    assert checker.outcome().at == 9 * SECOND
+    assert checker.outcome().at_ns == 9 * SECOND
 
 
 def test_containers_that_do_not_really_run_keep_a_service_from_converging(stage):
@@ -327,7 +327,7 @@ def test_running_over_a_window_reports_the_minimum_its_time_and_duration(stage):
     outcome = stage.end(90)
     assert outcome.verdict == "fail"
     assert outcome.message == "3 -> 1 at 30.4 s for 6.1 s (at least 2, margin -1)"
-    assert (outcome.measured, outcome.margin, outcome.at) == (1, -1.0, 30_400_000_000)
+    assert (outcome.measured, outcome.margin, outcome.at_ns) == (1, -1.0, 30_400_000_000)
 
 
 def test_changes_outside_the_window_are_ignored(stage):

@@ -24,7 +24,7 @@ def test_every_placement_explained_is_the_one_that_was_made(name: str) -> None:
     ]
     assert len(placed) > 5
     for record in placed[::3]:
-        found = explain_task(scenario, str(record.get("task")), record.t + 1)
+        found = explain_task(scenario, str(record.get("task")), record.t_ns + 1)
         assert found.decision is not None
         assert found.node == record.get("assigned")
         chosen = [candidate.node for candidate in found.decision.candidates if candidate.chosen]

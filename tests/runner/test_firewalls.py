@@ -30,13 +30,13 @@ def run(only: str) -> Run:
 
 
 def failures(done: Run) -> int:
-    return sum(record.kind == "request.failed" and record.t > 20e9 for record in done.records)
+    return sum(record.kind == "request.failed" and record.t_ns > 20e9 for record in done.trace)
 
 
 def is_down(done: Run, node: str) -> bool:
     return any(
         record.kind == "node.state" and record.get("subject") == node and record.get("to") == "down"
-        for record in done.records
+        for record in done.trace
     )
 
 

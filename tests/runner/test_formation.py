@@ -26,7 +26,7 @@ def test_every_node_but_the_first_was_let_in_by_token():
         for record in swarm.trace.records("raft.member")
     ]
     assert seats == [("m1", 1), ("m2", 2), ("m3", 3)]
-    assert all(record.t < 0 for record in swarm.trace.records("raft.member"))
+    assert all(record.t_ns < 0 for record in swarm.trace.records("raft.member"))
     nodes = swarm._view.committed.nodes.values()
     asked = {facts.node.name: facts.node.certificate for facts in nodes}
     assert all(certificate.state is Issuance.ISSUED for certificate in asked.values())

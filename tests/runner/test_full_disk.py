@@ -165,7 +165,7 @@ def test_the_error_of_a_failed_pull_depends_on_the_engine(engine, error):
 def test_a_promotion_waits_until_the_new_certificate_fits():
     run = run_events(f"{FILL}, for: 30s", "at: 10s, promote: w1", until=120)
     (renewal,) = [record for record in run.trace.records("node.renewed") if record.node == "w1"]
-    assert renewal.t > 35e9
+    assert renewal.t_ns > 35e9
     assert list_stops(run) == []
 
 
@@ -197,7 +197,7 @@ applications: {{app: {application}}}
 traffic: [{{to: app, rate: 5/s}}]
 events: [{{{FILL}, for: 5s}}]
 """)
-    failed_at = [record.t for record in run.trace.records("request.failed")]
+    failed_at = [record.t_ns for record in run.trace.records("request.failed")]
     assert bool(failed_at) is fails
     assert all(5e9 <= time < 11e9 for time in failed_at)
 

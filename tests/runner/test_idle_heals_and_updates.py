@@ -70,6 +70,6 @@ def test_a_docker_command_that_updates_nothing_gets_a_note(image, is_noted):
 def test_the_story_does_not_say_that_an_intact_network_heals():
     run = simswarm.run("simswarm: 1\nevents: [{at: 1s, heal: all}]\nuntil: 2s\n")
 
-    assert [line.text for line in run.story_lines() if "heal" in line.text] == [
+    assert [line.text for line in run._story_lines() if "heal" in line.text] == [
         "no matching partition or link fault is active: heal does nothing"
     ]

@@ -53,7 +53,7 @@ def test_a_container_is_healthy_once_it_listens_unless_healthy_is_written(image,
         record for record in trace.records("engine.container") if record.get("action") == "start"
     ]
     for kind, expected in (("engine.listen", listens), ("engine.health", healthy)):
-        assert [(record.t - start.t) / SECOND for record in trace.records(kind)] == expected
+        assert [(record.t_ns - start.t_ns) / SECOND for record in trace.records(kind)] == expected
 
 
 def test_an_image_event_changes_sigterm_for_later_containers():

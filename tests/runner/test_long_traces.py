@@ -35,7 +35,7 @@ def padded(done, texts):
     records = [
         create_trace_record(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts
     ]
-    return replace(done, records=[*done.records, *records])
+    return replace(done, _records=[*done.trace, *records])
 
 
 def peak_of(work: Callable[[], object]) -> int:
@@ -71,7 +71,7 @@ def test_saving_does_not_hold_the_packed_trace(short, tmp_path):
     long = padded(short, [random.randbytes(SIZE // 2).hex() for _ in range(RECORDS // 2)])
     path = tmp_path / "run.swrun"
     assert peak_of(lambda: long.save(path)) < path.stat().st_size / 2
-    assert Bundle(path).trace() == long.records
+    assert Bundle(path).trace() == list(long.trace)
 
 
 def test_a_large_bundle_may_hold_more_records_than_a_small_one(short, tmp_path, monkeypatch):
@@ -79,4 +79,4 @@ def test_a_large_bundle_may_hold_more_records_than_a_small_one(short, tmp_path, 
     monkeypatch.setattr(userfiles, "MAX_UNPACKED_LINES", 10)
     monkeypatch.setattr(userfiles, "MAX_UNPACKED_BYTES", 3_000)
     monkeypatch.setattr(userfiles, "PACKED_STEP", 100)
-    assert len(list(bundle.lines())) == len(short.records) > 10
+    assert len(list(bundle.lines())) == len(short.trace) > 10

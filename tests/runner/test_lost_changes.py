@@ -47,7 +47,7 @@ events:
 
 
 def tell_recovery(run: simswarm.Run) -> list[str]:
-    return [line.text for line in Story().tell(run.records) if line.t >= 60 * SECOND]
+    return [line.text for line in Story().tell(run.trace) if line.t >= 60 * SECOND]
 
 
 def test_lost_assignments_do_not_count_against_an_even_spread():

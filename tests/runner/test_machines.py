@@ -21,7 +21,7 @@ def played(text, settings=None):
 
 
 def starts(run):
-    return [record.t / SECOND for record in run.trace if record.kind == "process.restart"]
+    return [record.t for record in run.trace if record.kind == "process.restart"]
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_a_patched_machine_boots():
         "events: [{at: 1s, patch: {target: w1, down: 2s}}]", {"cluster.nodes.w1.boot": "9s"}
     )
     (power,) = (record for record in run.trace if record.kind == "process.power")
-    assert starts(run) == [pytest.approx(power.t / SECOND + 9)]
+    assert starts(run) == [pytest.approx(power.t + 9)]
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_a_machine_that_boots_can_lose_its_disk():
     joined = [
         record for record in run.trace if record.kind == "node.state" and record.get("from") is None
     ]
-    assert joined[-1].t >= 11 * SECOND
+    assert joined[-1].t_ns >= 11 * SECOND
 
 
 def test_convergence_after_a_restart_includes_the_boot_and_after_a_crash_does_not():

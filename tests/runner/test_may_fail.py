@@ -213,7 +213,7 @@ def test_tests_pages_and_validations_name_the_event():
         simulate(text)
     run = simswarm.run(text)
     assert next(_describe_failures(run)).startswith("undecided  event 'up'")
-    assert "event 'up'" in run.recording().heading().summary
+    assert "event 'up'" in run._recording().heading().summary
     (sample,) = simulate_in_process(run.lock(), [1])
     assert [outcome.verdict for outcome in sample.outcomes.values()] == ["undecided"]
 

@@ -57,9 +57,12 @@ def kills(done: simswarm.Run) -> list[str]:
 def lifetimes(done: simswarm.Run) -> list[float]:
     """Return the seconds for which each killed container has run."""
     records = done.trace.records("engine.container")
-    starts = {record.get("task"): record.t for record in records if record.get("action") == "start"}
+    starts = {
+        record.get("task"): record.t_ns for record in records if record.get("action") == "start"
+    }
     return [
-        (kill.t - starts[kill.get("task")]) / SECOND for kill in done.trace.records("memory.kill")
+        (kill.t_ns - starts[kill.get("task")]) / SECOND
+        for kill in done.trace.records("memory.kill")
     ]
 
 
@@ -267,7 +270,9 @@ def test_the_second_crash_of_the_incident_also_cascades_without_reservations():
     text = INCIDENT.read_text().replace("reservations: {memory", "limits: {memory")
     done = run(text)
     late = {
-        kill.get("service") for kill in done.trace.records("memory.kill") if kill.t > 120 * SECOND
+        kill.get("service")
+        for kill in done.trace.records("memory.kill")
+        if kill.t_ns > 120 * SECOND
     }
     assert late == {"db", "search"}
     assert done.verdict == "fail"
@@ -301,7 +306,7 @@ images: {"a:1": {listen: 20s, memory: {from: 0, to: 200m, over: 100s}}}
 """
     (kill,) = run(text + "until: 40s").trace.records("memory.kill")
     (note,) = [note for note in run(text + "until: 5s").result["warnings"] if "leak" in note]
-    assert f"at about {kill.t // SECOND}s;" in note
+    assert f"at about {kill.t_ns // SECOND}s;" in note
 
 
 @pytest.mark.parametrize(

@@ -105,7 +105,7 @@ def test_traefik_connects_to_the_port_in_a_services_labels(port, verdict):
 
 def test_a_script_that_sleeps_first_delays_its_server():
     done = run({"image": "a", "command": "sh -c 'sleep 9; ./serve'"}, until="20s")
-    times = {(record.kind, record.get("action", None)): record.t for record in done.records}
+    times = {(record.kind, record.get("action", None)): record.t_ns for record in done.trace}
     assert times["engine.listen", None] - times["engine.container", "start"] == 11 * SECOND
 
 

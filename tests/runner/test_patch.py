@@ -36,7 +36,7 @@ expect: [{expect}]
 
 def steps(done, step: str) -> dict[str, int]:
     records = done.trace.records("patch.step")
-    return {record.node: record.t for record in records if record.get("step") == step}
+    return {record.node: record.t_ns for record in records if record.get("step") == step}
 
 
 @pytest.mark.parametrize(
@@ -58,15 +58,15 @@ def test_every_node_is_rebooted_empty_and_alone(cluster, service):
         ("ready", "active")
     }
     running, off = set(), {}
-    for record in done.records:
+    for record in done.trace:
         if record.kind == "engine.container" and record.get("action") in ("start", "die"):
             running ^= {(record.node, record.get("task"))}
         elif record.kind == "process.crash":
             assert (record.get("lose"), record.get("reason"), off) == ("nothing", "shutdown", {})
             assert record.node not in dict(running)
-            off[record.node] = record.t
+            off[record.node] = record.t_ns
         elif record.kind == "process.restart":
-            assert record.t - off.pop(record.node) == pytest.approx(25 * SECOND, abs=SECOND / 5)
+            assert record.t_ns - off.pop(record.node) == pytest.approx(25 * SECOND, abs=SECOND / 5)
     web = done.result["services"]["web"]
     assert web["running"] == web["replicas"] > 0
 
@@ -138,7 +138,7 @@ def test_a_patch_of_dead_nodes_does_nothing():
     events = "{at: 0s, crash: w1}, {after: night, note: next}"
     done = simswarm.run(text(target="w1", events=events, expect=STAYS_UP))
     assert done.verdict == "undecided"
-    assert [line.text for line in done.story_lines()].count("next") == 1
+    assert [line.text for line in done._story_lines()].count("next") == 1
 
 
 def test_a_machine_that_has_joined_again_is_patched():
@@ -156,7 +156,7 @@ def test_two_patches_take_turns_at_a_node():
 
 def test_the_story_has_three_lines_for_a_worker():
     done = simswarm.run(text("managers: 1, workers: 2, gossip: true", target="w1"))
-    assert [line.text for line in done.story_lines()[1:]] == [
+    assert [line.text for line in done._story_lines()[1:]] == [
         "patch w1",
         "patch: w1 is drained",
         "patch: w1 has no tasks left, and is powered off for 20 s",
@@ -171,10 +171,10 @@ def test_a_patch_can_be_locked_replayed_and_forked():
     assert "random" not in done.lock()
     assert simswarm.run(done.lock()).digest == done.digest
     fork = play(fork_scenario(scenario, 15 * SECOND, ["scale: {web: 4}"]))
-    before = [[record for record in run.records if record.t < 15 * SECOND] for run in (done, fork)]
+    before = [[record for record in run.trace if record.t_ns < 15 * SECOND] for run in (done, fork)]
     assert before[0] == before[1]
     assert steps(fork, "complete")
-    assert "web 3 -> 4 tasks" in [line.text for line in fork.story_lines()]
+    assert "web 3 -> 4 tasks" in [line.text for line in fork._story_lines()]
 
 
 def test_random_faults_count_a_patched_manager_as_faulty():

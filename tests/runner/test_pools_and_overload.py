@@ -119,7 +119,7 @@ def test_an_overloaded_task_is_stopped_and_the_cause_is_named():
     steps = TaskPaths(done.trace.records()).paths[first.get("task")].steps
     assert sum("overloaded: the check timed out after 1 s" in step.text for step in steps) >= 3
     assert count_unhealthy(done) == 1
-    assert "is stopped; the server is overloaded" in str(Story().tell(done.records))
+    assert "is stopped; the server is overloaded" in str(Story().tell(done.trace))
 
 
 @pytest.mark.parametrize(

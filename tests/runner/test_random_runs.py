@@ -117,7 +117,7 @@ def check(seed: int, cluster: dict, update: dict, events: list[dict]) -> None:
     run = simswarm.run(scenario, seed=seed)
     assert [invariant.name for invariant in run.invariants if not invariant.holds] == []
     assert run.story()
-    again = simswarm.run(lock_scenario(scenario, seed, None, run.resolved))
+    again = simswarm.run(lock_scenario(scenario, seed, None, run._resolved))
     assert (again.digest, again.result["trace_digest"]) == (
         run.digest,
         run.result["trace_digest"],

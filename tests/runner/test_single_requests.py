@@ -35,7 +35,7 @@ def test_a_sender_retries_until_a_partition_heals_or_the_request_times_out():
     assert (early.get("error"), early.get("duration")) == ("timed out", 1.0)
     assert late.get("error") is None
     assert late.get("duration") > 1.8
-    story = [line.text for line in run.story_lines()]
+    story = [line.text for line in run._story_lines()]
     assert any("the request to w1:8080 fails: timed out" in text for text in story)
 
 

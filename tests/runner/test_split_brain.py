@@ -81,9 +81,7 @@ def test_an_election_of_the_abandoned_managers_counts_only_without_a_forced_lead
     run = run_split("  - {at: 60s, partition: [[m1, m3], [m2, w1]]}\n", stable)
     assert list_verdicts(run) == ["pass"]
     assert "not counting 1 among the abandoned managers" in run.expectations[0].message
-    assert any(
-        "leader of the abandoned managers" in line.text for line in Story().tell(run.records)
-    )
+    assert any("leader of the abandoned managers" in line.text for line in Story().tell(run.trace))
     assert list_verdicts(run_split(M2_DIES, stable)) == ["fail"]
 
 
@@ -95,11 +93,11 @@ def test_a_replay_says_that_the_managers_view_is_out_of_date(capsys):
 def test_the_story_says_when_the_abandoned_managers_stop():
     run = run_split("")
     stops = [
-        (record.t, f"{record.node} stops being a manager")
-        for record in run.records
+        (record.t_ns, f"{record.node} stops being a manager")
+        for record in run.trace
         if record.kind == "node.manager" and record.get("action") == "stop"
     ]
-    lines = [(line.t, line.text) for line in Story().tell(run.records)]
+    lines = [(line.t, line.text) for line in Story().tell(run.trace)]
     assert stops
     assert set(stops) <= set(lines)
     assert not any("steps down" in text for _, text in lines)
@@ -111,4 +109,4 @@ def test_a_leader_that_stops_being_a_manager_leaves_the_swarm_without_a_leader()
         "simswarm: 1\nuntil: 60s\ncluster: {managers: 3}\n"
         "events: [{at: 5s, docker: --host m1 swarm leave --force}]"
     )
-    assert any(line.text.startswith("no leader for") for line in Story().tell(run.records))
+    assert any(line.text.startswith("no leader for") for line in Story().tell(run.trace))

@@ -414,14 +414,14 @@ events: [{at: 20s, for: 10s, link: {from: m1, to: w1, loss: 100%, only: overlay}
 until: 45s
 """)
     failed = done.trace.records("request.failed")
-    next_sent = max(one.t / SECOND - one.get("duration") for one in failed) + 0.5
-    line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
+    next_sent = max(one.t - one.get("duration") for one in failed) + 0.5
+    line = [one for one in Story().tell(done.trace) if "succeed again" in one.text][-1]
     assert next_sent < line.t / SECOND < next_sent + 0.02
 
 
 def step_downs(events: str) -> list[str]:
     run = simswarm.run(f"simswarm: 1\nuntil: 100s\ncluster: {{managers: 3}}\nevents: [{events}]")
-    return [line.text for line in Story().tell(run.records) if "steps down" in line.text]
+    return [line.text for line in Story().tell(run.trace) if "steps down" in line.text]
 
 
 @pytest.mark.parametrize(

@@ -90,12 +90,12 @@ def test_the_leader_survives_a_switch_only_with_a_second_one(topology, leader):
 
 def test_story_and_page_say_which_nodes_a_switch_separates():
     run = simswarm.run(scenario(STAR, "crash: core"))
-    assert [line.text for line in Story().tell(run.records)][1:] == [
+    assert [line.text for line in Story().tell(run.trace)][1:] == [
         "the switch core loses power",
         "no route remains between these groups: m1 w1 | m2 | m3",
     ]
     links = FaultyLinks()
-    links.on_record(next(record for record in run.records if record.kind == "network.routes"))
+    links.on_record(next(record for record in run.trace if record.kind == "network.routes"))
     assert links.describe("m1") == "can't reach m2, m3"
 
 

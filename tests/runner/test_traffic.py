@@ -34,11 +34,7 @@ def run(more: str = "", seed: int = 1, **settings: Any) -> Run:
 def failures(run: Run, start: float) -> list[dict[str, Any]]:
     """Return the failed requests that were sent from this second on."""
     records = run.trace.records("request.failed")
-    return [
-        dict(record.fields)
-        for record in records
-        if record.t / SECOND - record.get("duration") >= start
-    ]
+    return [dict(record.fields) for record in records if record.t - record.get("duration") >= start]
 
 
 @pytest.mark.parametrize("via", ["ingress", "vip", "dnsrr"])
@@ -291,7 +287,7 @@ until: 10s
 def test_a_host_port_responds_only_on_the_node_of_its_task(flow, refusing):
     done = run(HOST + f"traffic: [{{to: web, rate: 10/s, balancer: perfect, {flow}}}]\n")
     assert {
-        record.node for record in done.trace.records("request.failed") if record.t > 5e9
+        record.node for record in done.trace.records("request.failed") if record.t_ns > 5e9
     } == refusing
 
 

@@ -19,7 +19,7 @@ until: 40s
 """)
 
     assert run.trace.records("request.failed")[-1].get("error").startswith("no node is up")
-    assert "no node is up" not in "\n".join(map(str, run.story_lines()))
+    assert "no node is up" not in "\n".join(map(str, run._story_lines()))
 
 
 def test_counts_on_either_side_of_their_bounds_fail_for_different_causes():

@@ -64,7 +64,7 @@ def test_the_same_seed_gives_the_same_run_and_another_seed_another():
     first, second, other = (simswarm.run("leader-crash", seed=seed) for seed in (7, 7, 8))
     assert first.digest == second.digest != other.digest
     assert first.result["trace_digest"] == second.result["trace_digest"]
-    lines = [[record.line() for record in run.records] for run in (first, second)]
+    lines = [[record.line() for record in run.trace] for run in (first, second)]
     assert lines[0] == lines[1]
 
 
@@ -74,7 +74,7 @@ def test_the_trace_level_changes_neither_digest():
     full = simswarm.run("worker-crash", set={"x-trace": "full"})
     assert full.digest == normal.digest
     assert full.result["trace_digest"] == normal.result["trace_digest"]
-    assert len(full.records) > 2 * len(normal.records)
+    assert len(full.trace) > 2 * len(normal.trace)
 
 
 @pytest.mark.slow
@@ -88,7 +88,7 @@ def test_the_trace_level_changes_neither_digest():
 )
 def test_a_locked_scenario_is_the_same_run(name):
     run = simswarm.run(name, seed=3)
-    again = simswarm.run(lock_scenario(run.scenario, run.seed, run.until, run.resolved))
+    again = simswarm.run(lock_scenario(run.scenario, run.seed, run._until, run._resolved))
     assert again.digest == run.digest
     assert again.result["trace_digest"] == run.result["trace_digest"]
     assert again.verdict == run.verdict
@@ -107,7 +107,7 @@ def test_a_fork_is_the_same_run_up_to_its_event():
     scenario = load_scenario(SHIPPED["leader-crash"])
     run = simswarm.run(scenario)
     other = simswarm.run(fork_scenario(scenario, 25 * SECOND, ["crash: w2"]))
-    before = [[r.line() for r in one.records if r.t < 25 * SECOND] for one in (run, other)]
+    before = [[r.line() for r in one.trace if r.t_ns < 25 * SECOND] for one in (run, other)]
     assert before[0] == before[1]
     assert other.result["marks"]["fork"] == 25.0
     assert not other.result["nodes"]["w2"]["up"]
@@ -128,8 +128,8 @@ def test_running_in_slices_is_the_same_run():
 def test_formation_is_over_at_zero_and_in_the_trace():
     run = simswarm.run(small())
     up = run.trace.records("swarm.up")[0]
-    assert (up.t, up.get("leader"), up.get("term")) == (0, "m1", 1)
-    before = [record for record in run.records if record.t < 0]
+    assert (up.t_ns, up.get("leader"), up.get("term")) == (0, "m1", 1)
+    before = [record for record in run.trace if record.t_ns < 0]
     ready = [r.get("subject") for r in before if r.kind == "node.state" and r.get("to") == "ready"]
     assert sorted(ready) == ["m1", "m2", "m3", "w1", "w2"]
     assert run.result["nodes"]["w2"]["labels"] == {"zone": "b"}
@@ -140,7 +140,7 @@ def test_a_stack_without_a_name_is_deployed_at_zero_without_a_prefix():
     assert list(run.result["services"]) == ["web"]
     call = run.trace.records("call")[0]
     assert (call.get("method"), call.get("error")) == ("stack deploy", None)
-    assert call.t < SECOND
+    assert call.t_ns < SECOND
 
 
 def test_without_an_end_a_run_lasts_until_it_has_converged():
@@ -189,7 +189,9 @@ def test_when_fires_on_the_committed_state_and_only_once():
     fired = run.trace.records("event")
     assert len(fired) == 1
     running = [
-        r for r in run.trace.records("task.state") if r.get("to") == "running" and r.t <= fired[0].t
+        r
+        for r in run.trace.records("task.state")
+        if r.get("to") == "running" and r.t_ns <= fired[0].t_ns
     ]
     assert len(running) == 3
     assert run.result["services"]["web"]["replicas"] == 5
@@ -287,7 +289,7 @@ def test_random_targets_are_drawn_from_the_seed_recorded_and_locked():
     hit = {seed: r.trace.records("event")[0].get("targets") for seed, r in drawn.items()}
     assert len(set(hit.values())) > 1
     assert all(len(nodes) == 2 for nodes in hit.values())
-    text = lock_scenario(scenario, 1, None, drawn[1].resolved)
+    text = lock_scenario(scenario, 1, None, drawn[1]._resolved)
     assert "random" not in text
     assert simswarm.run(text).digest == drawn[1].digest
 
@@ -303,7 +305,7 @@ def test_faults_are_undone_after_their_time():
         )
     )
     undone = [r for r in run.trace.records("event") if r.get("undone")]
-    assert [(r.get("id"), r.t // SECOND) for r in undone] == [
+    assert [(r.get("id"), r.t_ns // SECOND) for r in undone] == [
         ("dark", 15),
         ("cut", 15),
         ("slow", 15),
@@ -350,14 +352,14 @@ def test_a_container_can_be_made_to_exit_and_images_to_change():
     assert [(r.get("slot"), r.get("exit_code")) for r in failed] == [(2, 9)]
     begun = [r for r in run.trace.records("task.state") if r.get("to") == "starting"][-1]
     runs = [r for r in run.trace.records("task.state") if r.get("to") == "running"][-1]
-    assert runs.t - begun.t > 2.5 * SECOND
+    assert runs.t_ns - begun.t_ns > 2.5 * SECOND
 
 
 def test_every_lists_all_its_firings_and_marks_the_first():
     run = simswarm.run(
         small("events: [{id: beat, every: {period: 3s, times: 4}, note: 'tick'}]", "until: 30s")
     )
-    assert [r.t // SECOND for r in run.trace.records("event")] == [3, 6, 9, 12]
+    assert [r.t_ns // SECOND for r in run.trace.records("event")] == [3, 6, 9, 12]
     assert run.result["marks"] == {"beat": 3.0}
 
 

@@ -130,7 +130,7 @@ def test_docker_py_creates_swarms_again_and_again(tmp_path):
     again = simswarm.run(tmp_path / "session.yaml")
     assert (again.digest, again.verdict) == (digest, "undecided")
     assert again.result["invariants"][0]["stopped"] == "m1 has created a second swarm"
-    started = [record for record in again.records if record.get("to", None) == "running"]
+    started = [record for record in again.trace if record.get("to", None) == "running"]
     assert len(started) == 6
 
 

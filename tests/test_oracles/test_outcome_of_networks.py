@@ -266,5 +266,5 @@ def test_a_node_that_rejoins_a_network_in_one_step_may_drop_its_tombstones(monke
     changes = [
         record for record in done.trace if (record.kind, record.node) == ("overlay.network", "w1")
     ]
-    assert changes[-2].t == changes[-1].t, "it has left and joined again"
+    assert changes[-2].t_ns == changes[-1].t_ns, "it has left and joined again"
     assert [invariant.name for invariant in done.invariants if invariant.violations] == []

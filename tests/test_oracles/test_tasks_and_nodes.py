@@ -150,7 +150,7 @@ events:
     starts = [
         record for record in run_checked(scenario).trace if record.get("action", None) == "start"
     ]
-    assert starts[-1].t > 7 * SECOND
+    assert starts[-1].t_ns > 7 * SECOND
 
 
 def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monkeypatch):

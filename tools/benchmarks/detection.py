@@ -161,7 +161,7 @@ def _control(job: Job) -> Line:
     for seed, outcome in target.run_seeds(range(job.first, job.first + job.count)):
         verdicts[outcome.verdict] = verdicts.get(outcome.verdict, 0) + 1
         steps += outcome.steps
-        simulated += outcome.at
+        simulated += outcome.at_ns
         for name, count in outcome.counters.items():
             counters[name] = counters.get(name, 0) + (count > 0)
         if outcome.violated:

@@ -55,7 +55,7 @@ _SUDDEN_FAULTS = ("process.crash", "process.pause", "network.partition")
 
 def find_all_reached_states(trace: Iterable[TraceRecord]) -> list[str]:
     """Return those of `ALL_STATES` that a run reached, ignoring the swarm's initial formation."""
-    records = [record for record in trace if record.t > 0]
+    records = [record for record in trace if record.t_ns > 0]
     reached = find_reached_states(records, FAULT_PATTERNS | GENERATED_SCENARIO_PATTERNS)
     return [*reached, *sorted(set(_find_fault_timing_goals(records)))]
 
@@ -68,10 +68,10 @@ def _find_fault_timing_goals(records: Iterable[TraceRecord]) -> Iterator[str]:
         if record.kind == "service.update":
             updating[record.get("service")] = record.get("to") in ("updating", "rollback_started")
         elif record.kind == "raft.snapshot":
-            last[DURING_SNAPSHOT] = record.t
+            last[DURING_SNAPSHOT] = record.t_ns
         elif record.kind == "raft.role" and record.get("role") != "follower":
-            last[DURING_ELECTION] = record.t
+            last[DURING_ELECTION] = record.t_ns
         elif record.kind in _SUDDEN_FAULTS:
-            yield from (moment for moment, at in last.items() if at == record.t)
+            yield from (moment for moment, at in last.items() if at == record.t_ns)
             if any(updating.values()):
                 yield DURING_UPDATE

@@ -107,7 +107,7 @@ def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
 def _list_events(case: Case, trace: Trace) -> Iterator[Event]:
     crashed = []
     for record in trace.records():
-        at, task, node = record.t / SECOND - BEGIN, record.get("task", ""), record.node
+        at, task, node = record.t - BEGIN, record.get("task", ""), record.node
         match record.kind, record.get("action", ""):
             case "engine.container", "start":
                 crashed += [task] if node == CRASHED else []

@@ -78,10 +78,9 @@ def simulate(case: Case, seed: int) -> Run:
         for outcome in sorted(outcomes, key=lambda outcome: outcome.sent)
         if (runner.end - outcome.sent + origin) / SECOND > case.timeout
     )
-    records = [record for record in trace.records("engine.container") if record.t >= 0]
+    records = [record for record in trace.records("engine.container") if record.t_ns >= 0]
     times = {
-        (record.get("service"), record.get("action")): record.t / SECOND
-        for record in reversed(records)
+        (record.get("service"), record.get("action")): record.t for record in reversed(records)
     }
     exit_code = next(
         (record.get("exit_code") for record in records if record.get("action") == "die"), None

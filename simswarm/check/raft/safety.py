@@ -142,7 +142,7 @@ class RaftSafety:
     def diverged_at(self) -> Instant | None:
         """The time from which the managers disagree on the committed log, or None if they agree."""
         violations = [*self.completeness.violations, *self.machines.violations]
-        return min((violation.at for violation in violations), default=None)
+        return min((violation.at_ns for violation in violations), default=None)
 
     def count_elections(self) -> int:
         """Return the number of terms that had a leader."""

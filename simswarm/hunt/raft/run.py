@@ -82,8 +82,8 @@ class Outcome:
     """The name of the violated invariant; empty if there was no violation."""
     message: str = ""
     """A description of the violation, or the reason why a check was skipped; may be empty."""
-    at: int = 0
-    """The simulated time of the violation or of the end of the run, in nanoseconds."""
+    at_ns: int = 0
+    """The same time as `at`, in whole nanoseconds."""
     digest: str = ""
     """The execution digest; empty if it wasn't requested."""
     steps: int = 0
@@ -117,6 +117,11 @@ class Outcome:
     """The faults that had no effect, each with the reason; empty after a violation."""
     unmet_premises: frozenset[str] = frozenset()
     """Descriptions of the scenario's preconditions that the run didn't meet."""
+
+    @property
+    def at(self) -> float:
+        """The simulated time of the violation or of the end of the run, in seconds."""
+        return self.at_ns / 1e9
 
     @property
     def violated(self) -> bool:
@@ -191,7 +196,7 @@ class Trial:
             verdict=verdict,
             invariant=violation.invariant,
             message=violation.message,
-            at=world.now,
+            at_ns=world.now,
             digest=world.digest,
             steps=world.steps,
             counters=self.collect_counters(),

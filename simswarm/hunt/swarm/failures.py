@@ -85,7 +85,7 @@ class RunOutcome:
 
         The counters are 1 for each state reached.
         """
-        outcome = Outcome(PASSED, at=self.at, digest=self.digest, steps=self.events)
+        outcome = Outcome(PASSED, at_ns=self.at, digest=self.digest, steps=self.events)
         if (failure := self.failure) is not None:
             outcome = replace(
                 outcome, verdict=VIOLATED, invariant=failure.name, message=failure.message
@@ -154,14 +154,21 @@ def summarize_run(run: Run) -> RunOutcome:
 def _collect_failures(run: Run) -> tuple[Failure, ...]:
     broken = [
         Failure(
-            "invariant", invariant.name, invariant.violations[0].message, invariant.violations[0].at
+            "invariant",
+            invariant.name,
+            invariant.violations[0].message,
+            invariant.violations[0].at_ns,
         )
         for invariant in run.invariants
         if invariant.violations
     ]
     missed = [
         Failure(
-            "expectation", expectation.name, expectation.message, expectation.at, expectation.cause
+            "expectation",
+            expectation.name,
+            expectation.message,
+            expectation.at_ns,
+            expectation.cause,
         )
         for expectation in run.expectations
         if expectation.verdict == "fail"

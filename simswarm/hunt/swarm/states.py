@@ -48,6 +48,6 @@ def find_reached_states(
     for record in trace:
         for state, pattern in patterns.get(record.kind, ()):
             fields = pattern.fields.items()
-            if record.t > 0 and all(record.get(name) == value for name, value in fields):
+            if record.t_ns > 0 and all(record.get(name) == value for name, value in fields):
                 reached_states.add(state)
     return [state for state in goals if state in reached_states]

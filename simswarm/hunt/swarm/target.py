@@ -158,7 +158,7 @@ class SwarmTarget:
         if outcome.violated:
             return outcome
         if self.recovery:
-            recovery = check_recovery(scenario, outcome.at, self.recovery)
+            recovery = check_recovery(scenario, outcome.at_ns, self.recovery)
             if recovery.outcome.failure is not None:
                 return recovery.outcome.to_hunt_outcome()
             if all(verdict == "pass" for verdict in recovery.verdicts.values()):

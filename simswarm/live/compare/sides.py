@@ -100,4 +100,4 @@ def _zero_pull_times(event: Event) -> Event:
 def read_run_history(run: Run) -> History:
     """Read the history of a simulated run."""
     end = float(run.result["simulated_seconds"])
-    return read_trace(f"seed {run.seed}", run.records, end, run.scenario)
+    return read_trace(f"seed {run.seed}", run._records, end, run.scenario)

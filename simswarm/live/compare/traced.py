@@ -75,16 +75,12 @@ def read_trace(
         tasks=tasks,
         nodes=tuple(_extract_node_changes(relevant)),
         updates=tuple(
-            UpdateChange(
-                record.seconds, record.get("service"), record.get("to"), record.get("message")
-            )
+            UpdateChange(record.t, record.get("service"), record.get("to"), record.get("message"))
             for record in relevant
             if record.kind == "service.update" and record.get("to")
         ),
         leaders=tuple(
-            leader_changes(
-                (lead.seconds, lead.node) for lead in leads if lead.get("role") == "leader"
-            )
+            leader_changes((lead.t, lead.node) for lead in leads if lead.get("role") == "leader")
         ),
         managers=frozenset(
             [role.get("subject") for role in roles if role.get("to") == "manager"]
@@ -99,7 +95,7 @@ def read_trace(
         labels=(
             *initial_labels,
             *(
-                (call.seconds, *change)
+                (call.t, *change)
                 for call in calls
                 for change in parse_label_changes(call.get("method"))
             ),
@@ -115,7 +111,7 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
     groups: dict[Any, list[str]] = {}
     tried: dict[str, float] = {}
     for record in records:
-        kind, t = record.kind, record.seconds
+        kind, t = record.kind, record.t
         if kind == "call":
             line = record.get("method")
             if line is None:  # `shlex.split(None)` would read standard input.
@@ -156,15 +152,13 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
         gone, first, desired, exit = None, task_records[0], "running", None
         for record in task_records:
             if record.kind == "task.removed":
-                gone = record.seconds
+                gone = record.t
                 continue
             desired = record.get("desired", desired)
             exit = record.get("exit_code", exit)
             state = record.get("to", None) or record.get("state")
             node = record.get("assigned") or ""
-            changes.append(
-                TaskChange(record.seconds, state, desired, record.get("error"), exit, node)
-            )
+            changes.append(TaskChange(record.t, state, desired, record.get("error"), exit, node))
         if changes:
             slot = str(first.get("slot") or first.get("assigned") or "")
             image = first.get("image", "")
@@ -172,7 +166,7 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
                 first.get("service"),
                 slot,
                 image,
-                first.seconds,
+                first.t,
                 tuple(changes),
                 gone,
                 first.get("task"),
@@ -183,7 +177,7 @@ def _extract_node_changes(records: Iterable[TraceRecord]) -> Iterator[NodeChange
     for record in records:
         if record.kind == "node.state":
             yield NodeChange(
-                record.seconds, record.get("subject"), record.get("to"), record.get("message")
+                record.t, record.get("subject"), record.get("to"), record.get("message")
             )
         elif record.kind == "node.removed":
-            yield NodeChange(record.seconds, record.get("subject"), "gone")
+            yield NodeChange(record.t, record.get("subject"), "gone")

@@ -129,7 +129,7 @@ def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
         sample=_build_sample(result, history, measure_spans(records)),
         result=result,
         lost=str(result["live"].get("undecided") or ""),
-        faults=tuple((fault.seconds, str(fault.get("text"))) for fault in faults),
+        faults=tuple((fault.t, str(fault.get("text"))) for fault in faults),
         stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
         real_images=tuple(describe_real_images(result)),
         deviations=_list_scenario_deviations(bundle),
@@ -221,7 +221,7 @@ def simulate_in_process(lock: str, seeds: Sequence[int]) -> list[Sample]:
     samples = []
     for seed in seeds:
         run = play(scenario, seed=seed, digest=False)
-        spans = measure_spans(run.records)
+        spans = measure_spans(run._records)
         expectations = list(map(serialize_expectation, measure_durations_past_end(scenario, run)))
         samples.append(
             _build_sample(run.result | {"expectations": expectations}, read_run_history(run), spans)

@@ -73,7 +73,7 @@ def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
         if record.get("task", None):
             by_task.setdefault(record.get("task"), []).append(record)
     disruptions = list(_find_delivery_disruptions(seen))
-    events = [record.seconds for record in seen if record.kind == "event"]
+    events = [record.t for record in seen if record.kind == "event"]
     of_tasks = (
         span
         for own in by_task.values()
@@ -86,11 +86,11 @@ def _find_delivery_disruptions(records: Iterable[TraceRecord]) -> Iterator[tuple
     """Yield (time, node) for each event that may delay delivery to a node; "" means all nodes."""
     for record in records:
         if record.kind in _CLUSTER_WIDE_KINDS:
-            yield record.seconds, ""
+            yield record.t, ""
         elif record.kind in _PER_NODE_KINDS:
-            yield from ((record.seconds, node) for node in record.get("targets"))
+            yield from ((record.t, node) for node in record.get("targets"))
         elif record.kind == "node.state":
-            yield record.seconds, record.get("subject")
+            yield record.t, record.get("subject")
 
 
 def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str, TraceRecord]]:
@@ -116,8 +116,8 @@ def _has_exited_by_itself(first: Mapping[str, TraceRecord], events: list[float])
     """Return True if a container has ended, and neither Swarm nor an event may have ended it."""
     if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
         return False
-    stops = [first[moment].seconds for moment in ("told to stop", "unhealthy") if moment in first]
-    since, until = first["start"].seconds, first["die"].seconds
+    stops = [first[moment].t for moment in ("told to stop", "unhealthy") if moment in first]
+    since, until = first["start"].t, first["die"].t
     return all(t > until for t in stops) and not any(since <= t <= until for t in events)
 
 
@@ -131,7 +131,7 @@ def _measure_task_durations(
         return
     task, node = first["assigned"], first["create"].node
     allowed = first.get("running", first["create"])
-    start_begins = "running" if allowed.seconds > first["create"].seconds else "create"
+    start_begins = "running" if allowed.t > first["create"].t else "create"
     limits: tuple[tuple[Quantity, str, str], ...] = (
         ("create", "assigned", "create"),
         ("start", start_begins, "start"),
@@ -144,7 +144,7 @@ def _measure_task_durations(
     for quantity, begins, ends in limits:
         if begins not in first or ends not in first:
             continue
-        since, until = first[begins].seconds, first[ends].seconds
+        since, until = first[begins].t, first[ends].t
         starts_at_manager = first[begins].kind == "task.state"
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):
@@ -167,6 +167,6 @@ def _measure_node_boot_times(records: Iterable[TraceRecord]) -> Iterator[Span]:
         for node in record.get("targets"):
             since = switched_on.pop(node, None)
             if record.kind == "process.restart" and since is not None:
-                yield Span("boot", record.seconds - since, node=node)
+                yield Span("boot", record.t - since, node=node)
             elif record.get("on", None):
-                switched_on[node] = record.seconds
+                switched_on[node] = record.t

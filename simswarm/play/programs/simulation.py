@@ -109,7 +109,7 @@ async def _inject(invocation: Invocation, body: dict[str, object]) -> None:
     warnings = await inject_event(session, event)
     for record in session.world.trace[first_record:]:
         if record.kind == "event":
-            await invocation.print(f"{_format_time(record.t)}: {record.get('text')}")
+            await invocation.print(f"{_format_time(record.t_ns)}: {record.get('text')}")
     if (event.partition or event.heal) and (links := _describe_cut_links(invocation)):
         await invocation.print("\n".join(links))  # Earlier partitions may still be active.
     for warning in warnings:

@@ -55,7 +55,7 @@ class SpecChange:
                 request = f"{request[: _MAX_REQUEST_LENGTH - 1]}…"
             forwarded = "" if call.node == record.node else f", forwarded by {call.node},"
             text = f"accepted `{request}`{forwarded} and {text}"
-        return Step(record.t, "API", "done", record.node, text)
+        return Step(record.t_ns, "API", "done", record.node, text)
 
     def is_named_by(self, request: str) -> bool:
         """Return True if a command line refers to this service, or to its stack."""
@@ -133,7 +133,7 @@ class SwarmContext:
             case "node.state":
                 subject = record.get("subject")
                 if record.get("from") is None:
-                    self._joined_at[subject] = record.t
+                    self._joined_at[subject] = record.t_ns
                     self._old_node_states[subject] = self._node_states.get(subject, "")
                 self._node_states[subject] = record.get("to")
             case "node.removed":
@@ -164,10 +164,10 @@ class SwarmContext:
         if call.get("error") and not request.startswith("stack"):
             return
         # The margin covers the rounding of `duration`.
-        start = call.t - round(call.get("duration") * SECOND) - MICROSECOND
+        start = call.t_ns - round(call.get("duration") * SECOND) - MICROSECOND
         during = []
         for change in reversed(self._changes):
-            if change.record.t < start:
+            if change.record.t_ns < start:
                 break
             if not change.is_call_certain:
                 during.append(change)

@@ -126,11 +126,11 @@ class TaskPaths:
             for path in list(self._waiting.values()):
                 if path.service == record.get("service") and not path.node:
                     self._outdated.add(path.id)
-                    self._update_progress(path, record.t)
+                    self._update_progress(path, record.t_ns)
         if kind in _LEADER_KINDS or kind in _NODE_KINDS:
             for path in list(self._waiting.values()):
                 if kind in _LEADER_KINDS or path.node == record.node:
-                    self._update_progress(path, record.t)
+                    self._update_progress(path, record.t_ns)
         is_batch = kind in ("dispatcher.sent", "worker.accepted")
         for task_id in record.get("tasks") if is_batch else (record.get("task", None),):
             if task_id in self.paths:
@@ -155,7 +155,7 @@ class TaskPaths:
                     f"its state is {path.state}, and its desired state is {path.desired}"
                 )
             _add_remark(path, forced, "API", text)
-            self._update_progress(path, forced.t)
+            self._update_progress(path, forced.t_ns)
         self._last_stopped.clear()
         self._newest = {
             _get_slot_key(path): path for path in self.paths.values() if not path.is_lost
@@ -167,7 +167,7 @@ class TaskPaths:
                 self._on_state(path, record)
             case "task.message" if path.state == "pending" and record.get("error"):
                 self._obstacles[path.id] = "scheduler", record.get("error")
-                self._unschedulable_since.setdefault(path.id, record.t)
+                self._unschedulable_since.setdefault(path.id, record.t_ns)
             case "task.removed":
                 path.is_deleted = True
                 _add_remark(path, record, "orchestrator", "the task reaper deleted the task")
@@ -204,7 +204,7 @@ class TaskPaths:
                 _advance(path, record, "executor", text, has_failed=not is_healthy)
             case _:
                 return
-        self._update_progress(path, record.t)
+        self._update_progress(path, record.t_ns)
 
     def _create_path(self, record: TraceRecord) -> None:
         path = TaskPath(
@@ -276,7 +276,7 @@ class TaskPaths:
             text = f"chose {path.node}"
         if since is not None and path.id in self._obstacles:
             _, obstacle = self._obstacles[path.id]
-            text += f"; the task had waited {format_span(record.t - since)}: {obstacle}"
+            text += f"; the task had waited {format_span(record.t_ns - since)}: {obstacle}"
         _advance(path, record, "scheduler", text)
 
     def _on_container(self, path: TaskPath, record: TraceRecord) -> None:
@@ -290,11 +290,11 @@ class TaskPaths:
                 if record.get("healthy") is False:
                     self._obstacles[path.id] = "executor", "the container isn't healthy yet"
             # A live engine that has restarted may report the end of a container again.
-            case "die" if container is None or container.end != record.t:
+            case "die" if container is None or container.end != record.t_ns:
                 pass
             case "die" if container is not None and container.crash is not None:
                 text = f"the container is gone: {describe_crash(container.crash)}"
-                path.steps.append(Step(record.t, "executor", "failed", record.node, text))
+                path.steps.append(Step(record.t_ns, "executor", "failed", record.node, text))
             case "die":
                 code = record.get("exit_code")
                 text = f"the container exited with code {code}"
@@ -346,12 +346,14 @@ def _advance(
     *,
     has_failed: bool = False,
 ) -> None:
-    path.advance(Step(record.t, component, "failed" if has_failed else "done", record.node, text))
+    path.advance(
+        Step(record.t_ns, component, "failed" if has_failed else "done", record.node, text)
+    )
 
 
 def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text: str) -> None:
     """Add a step that doesn't take the task any further."""
-    path.steps.append(Step(record.t, component, "done", record.node, text))
+    path.steps.append(Step(record.t_ns, component, "done", record.node, text))
 
 
 def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
@@ -369,12 +371,12 @@ def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
     else:
         text = f"reported the state {path.state}{error}"
         path.advance(
-            Step(record.t, "executor", "failed" if has_failed else "done", path.node, text)
+            Step(record.t_ns, "executor", "failed" if has_failed else "done", path.node, text)
         )
         return
     text = f"set the state to {path.state}{error}"
     path.steps.append(
-        Step(record.t, component, "failed" if has_failed else "done", record.node, text)
+        Step(record.t_ns, component, "failed" if has_failed else "done", record.node, text)
     )
 
 

@@ -159,7 +159,7 @@ def _find_failing_edges(
         if record.kind.startswith("engine."):
             history.on_record(record)
         if record.kind == "request.failed":
-            sent = to_milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
+            sent = to_milliseconds(record.t_ns - round((record.get("duration") or 0) * SECOND))
             key = _get_flow_and_edge(record)
             last_failed[key] = max(sent, last_failed.get(key, sent))
         if (change := dater.on_record(record)) is None:

@@ -69,12 +69,12 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             state = None
             if first.kind in ("process.crash", "node.manager", "node.left"):
                 state = states[node] = replace(states[node], role=DOWN)
-            steps.append(Step(first.t, node, text, state, fault=True))
+            steps.append(Step(first.t_ns, node, text, state, fault=True))
             continue
         if first.kind == "client.answer":
             request = f"client {first.get('client')}: {first.get('request')}"
             output = truncate_to_one_line(first.get("output"))
-            steps.append(Step(first.t, node, f"answers {request} → {output}", notable=True))
+            steps.append(Step(first.t_ns, node, f"answers {request} → {output}", notable=True))
             continue
         before = states[node]
         for record in group:
@@ -98,7 +98,7 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
         )
         notable = any(record.get("message", None) in _VOTES for record in group)
         state = None if after is before else after
-        steps.append(Step(first.t, node, text, state, received, sent, notable=notable))
+        steps.append(Step(first.t_ns, node, text, state, received, sent, notable=notable))
     return steps
 
 
@@ -111,7 +111,7 @@ def _group_by_step(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]
         if not (is_message or stands_alone or record.kind == "raft.log"):
             continue
         starts_step = stands_alone or record.kind == "net.delivered"
-        if group and (starts_step or (record.t, record.node) != (group[0].t, group[0].node)):
+        if group and (starts_step or (record.t_ns, record.node) != (group[0].t_ns, group[0].node)):
             yield group
             group = []
         if stands_alone:

@@ -30,7 +30,7 @@ class Recording:
         """The end time of the run; for an aborted run, the time of its last trace record."""
         if "simulated_seconds" in self.result:
             return round(float(self.result["simulated_seconds"]) * 1e9)
-        return max(self.records[-1].t, 0) if self.records else 0
+        return max(self.records[-1].t_ns, 0) if self.records else 0
 
     @property
     def has_raft_steps(self) -> bool:

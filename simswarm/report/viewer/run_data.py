@@ -146,7 +146,7 @@ def _summarize_traffic(
     counts: Counter[tuple[int, str, str]] = Counter()
     for record in records:
         if record.kind == "request.failed":
-            sent = to_milliseconds(record.t - round(record.get("duration") * SECOND))
+            sent = to_milliseconds(record.t_ns - round(record.get("duration") * SECOND))
             until = min(-(-sent // interval) * interval, to_milliseconds(end))
             counts[until, record.get("flow") or record.get("service"), record.get("error")] += 1
     rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]

@@ -72,7 +72,7 @@ def _find_first_trace_difference(*runs: Recording) -> Instant | None:
     traces = [(record for record in run.records if record.kind not in FULL_ONLY) for run in runs]
     for left, right in zip_longest(*traces):
         if left != right:
-            return int(min(record.t for record in (left, right) if record is not None))
+            return int(min(record.t_ns for record in (left, right) if record is not None))
     return None
 
 
@@ -108,7 +108,7 @@ def _build_failure_lines(run: Recording) -> list[Line]:
         if record.kind == "expect" and record.get("verdict") == "fail":
             name = record.get("name")
             text = f"expectation '{name}' fails: {record.get('message') or messages.get(name, '')}"
-            lines.append(Line(min(record.t, times.get(name, record.t)), text, alarm=True))
+            lines.append(Line(min(record.t_ns, times.get(name, record.t_ns)), text, alarm=True))
     return lines
 
 

@@ -128,7 +128,7 @@ class Tracks:
 
     def on_record(self, record: TraceRecord) -> None:
         """Extend the histories with the next record of the trace."""
-        self._now = max(self._now, to_milliseconds(record.t))
+        self._now = max(self._now, to_milliseconds(record.t_ns))
         self.history.on_record(record)
         self._on_committed_change(record)
         self._on_task(record)
@@ -214,7 +214,7 @@ class Tracks:
                 self._update_node(node, disk=f"disk {problems}" if problems else "")
             case "memory.usage":
                 used, total, growth = map(record.get, ("used", "total", "growth"))
-                since = record.t // MILLISECOND if growth else 0
+                since = record.t_ns // MILLISECOND if growth else 0
                 self._update_node(node, memory=MemoryView(used, total, growth, since))
             case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)

@@ -51,12 +51,12 @@ SEEN_BY = {
 
 
 class ExpectationResult(Value, frozen=True):
-    """The result of an expectation. Times are in nanoseconds since the swarm was up."""
+    """The result of an expectation."""
 
     name: str
     kind: str
     verdict: Verdict
-    at: Instant | None
+    at_ns: Instant | None
     measured: Measured
     margin: float | None
     """The distance of `measured` from its limit, or None if there is no limit."""
@@ -78,6 +78,11 @@ class ExpectationResult(Value, frozen=True):
     """True if the measurement began during an update that had started before the event."""
     quirks: tuple[str, ...] = ()
     """The names of the known behaviors of Docker that kept Swarm waiting at a missed deadline."""
+
+    @property
+    def at(self) -> float | None:
+        """The time to which the verdict refers, in seconds since time 0."""
+        return None if self.at_ns is None else self.at_ns / 1e9
 
 
 class ExpectationChecker:

@@ -155,7 +155,9 @@ class ExpectationMonitor:
             f"line {result.line}: '{result.name}' passed before the first fault; to check the "
             "recovery, give the fault an `id`, and add `after: ID` to the expectation"
             for result in results
-            if result.verdict == "pass" and result.at is not None and result.at < fault_times[0]
+            if result.verdict == "pass"
+            and result.at_ns is not None
+            and result.at_ns < fault_times[0]
         ]
         return notes + [
             f"line {checker.expectation.line}: '{checker.name}' was already true when its check "

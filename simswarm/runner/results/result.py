@@ -58,7 +58,8 @@ def compute_overall_verdict(
 
 def serialize_expectation(outcome: ExpectationResult) -> Json:
     """Return an expectation's result as JSON; omit the optional fields that are unset."""
-    entry: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
+    entry: Json = {**msgspec.structs.asdict(outcome), "at": outcome.at}
+    del entry["at_ns"]
     del entry["cause"]  # The message describes it.
     if not outcome.seen_by:
         del entry["seen_by"]
@@ -83,8 +84,7 @@ def serialize_invariant(invariant: Invariant) -> Json:
         "name": invariant.name,
         "checked": invariant.checked,
         "violations": [
-            {"at": seconds(violation.at), "message": violation.message}
-            for violation in invariant.violations
+            {"at": violation.at, "message": violation.message} for violation in invariant.violations
         ],
     }
     if invariant.suppressed:

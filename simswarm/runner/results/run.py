@@ -54,7 +54,7 @@ Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
 class Trace(tuple[TraceRecord, ...]):
     """The trace of a run: a tuple of `TraceRecord` objects in chronological order.
 
-    Each record has a time (`seconds`, or `t` in nanoseconds), a `node`, a `kind`, and fields that
+    Each record has a time `t` in seconds, a `node`, a `kind`, and fields that
     `get(name)` returns. `docs/trace-format.md` lists the kinds and their fields.
     """
 
@@ -114,23 +114,23 @@ class Run:
     """The scenario that was run, including the faults that its nemesis generated."""
     seed: int
     """The seed of all random choices."""
-    until: Duration | None
+    _until: Duration | None
     """The fixed end time in nanoseconds, or None if the run determined its own end."""
     result: Json
     """The result as a dictionary, as `simswarm run --format json` prints it. All keys, types and
     units are listed in `docs/reference/results.md`.
     """
-    records: Sequence[TraceRecord]
-    """The trace records in chronological order. Use `trace` to filter them."""
+    _records: Sequence[TraceRecord]
+    """The trace records. Unlike `trace`, this doesn't load a long trace into memory."""
     invariants: Sequence[Invariant] = ()
     """The invariants that were checked, each with its `name` and `violations`."""
     expectations: Sequence[ExpectationResult] = ()
-    """The results of the expectations. Their `at` is in nanoseconds, unlike in `result`."""
-    checkpoints: Sequence[Checkpoint] = ()
+    """The results of the expectations, each with its `verdict`, `at` and `measured`."""
+    _checkpoints: Sequence[Checkpoint] = ()
     """Intermediate digests, which locate the point at which two runs diverge."""
-    views: Sequence[Json] = ()
+    _views: Sequence[Json] = ()
     """Periodic summaries of the swarm's state, for the bundle; empty unless requested."""
-    resolved: Resolved = field(default_factory=dict)
+    _resolved: Resolved = field(default_factory=dict)
     """The nodes that random targets resolved to, by event index and field."""
     command: str = ""
     """The command line that repeats the run, if it is known."""
@@ -150,14 +150,14 @@ class Run:
             f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
         ]
         parts += map(str, self.unmet_premises)
-        if self.misses_recorded_digest:
+        if self._misses_recorded_digest:
             parts.append("x-digest mismatch")
         return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
 
     def _repr_html_(self) -> str:
         from simswarm.report.viewer.tables import render_swarm_table, render_verdict_table
 
-        return render_verdict_table(self.recording().heading()) + render_swarm_table(
+        return render_verdict_table(self._recording().heading()) + render_swarm_table(
             "At the end", self.result
         )
 
@@ -173,9 +173,14 @@ class Run:
         return str(self.result["digest"])
 
     @property
+    def until(self) -> float | None:
+        """The fixed end time in seconds, or None if the run determined its own end."""
+        return None if self._until is None else self._until / 1e9
+
+    @property
     def trace(self) -> Trace:
         """The trace records, with methods to filter and plot them."""
-        return Trace(self.records)
+        return Trace(self._records)
 
     @property
     def unmet_premises(self) -> list[UnmetPremise]:
@@ -202,15 +207,15 @@ class Run:
         """Return a short summary of the assumptions that can affect the verdict, as lines."""
         return format_assumption_lines(self.assumptions)
 
-    def story_lines(self) -> list[Line]:
+    def _story_lines(self) -> list[Line]:
         """Return the lines of the run's narrative summary, each with its time and cause."""
         from simswarm.report.story import Story
 
-        return Story(self.scenario).tell(self.records)
+        return Story(self.scenario).tell(self._records)
 
     def story(self) -> list[str]:
         """Return the story of the run: its main events, one per line."""
-        return [f"{line.time}  {line.text}" for line in self.story_lines()]
+        return [f"{line.time}  {line.text}" for line in self._story_lines()]
 
     def view(
         self,
@@ -242,11 +247,11 @@ class Run:
             warn_of_private_files(run.scenario.origin.file_warnings)
         moment = None if at is None else parse_duration_argument(at)
         if not raft and self.scenario.hunt is None:
-            second = None if other is None else other.recording()
-            return build_swarm_page(self.recording(), second, at=moment, predict=predict)
+            second = None if other is None else other._recording()
+            return build_swarm_page(self._recording(), second, at=moment, predict=predict)
         if other is not None or predict:
             raise InvalidSpec("the Raft view can't be combined with a second run or with predict")
-        return build_raft_page(self.recording(), at=moment)
+        return build_raft_page(self._recording(), at=moment)
 
     def plot(self, kind: str = "tasks", *, ax: Axes | None = None) -> Drawing:
         """Return a figure of the run, as `simswarm plot` draws it.
@@ -263,38 +268,38 @@ class Run:
         )
         return replace(drawing, input_files=self.scenario.origin.input_files)
 
-    def recording(self) -> Recording:
+    def _recording(self) -> Recording:
         """Return the scenario, result and trace in the form that the HTML viewer reads."""
         from simswarm.report.viewer import Recording
 
         bundle = self.result.get("bundle")
         name = Path(bundle or format_bundle_name(self.scenario.name, self.seed, self.digest)).name
         replay = f"simswarm replay {shlex.quote(name)}{'' if bundle else '  # after run.save()'}"
-        return Recording(self.scenario, self.result, self.records, self.command or replay)
+        return Recording(self.scenario, self.result, self._records, self.command or replay)
 
     def lock(self) -> str:
         """Return the locked scenario: YAML that reproduces the run, with all defaults filled in."""
-        text = lock_scenario(self.scenario, self.seed, self.until, self.resolved)
+        text = lock_scenario(self.scenario, self.seed, self._until, self._resolved)
         recorded = self.recorded_digest
         if recorded is None or recorded.outcome == "not compared":
             return text
         return text + format_digest_lines(recorded.expected, self.scenario.x_model_version)
 
-    def check_recorded_digest(self) -> None:
+    def _check_recorded_digest(self) -> None:
         """Compare the run's digest with the expected digest in the scenario (`x-digest`).
 
         A mismatch changes a `pass` verdict to `undecided`.
         """
         scenario = self.scenario
-        has_overrides = (self.seed, self.until) != (scenario.seed, scenario.until)
+        has_overrides = (self.seed, self._until) != (scenario.seed, scenario.until)
         self.recorded_digest = compare_digest(scenario, self.digest, has_overrides=has_overrides)
         if self.recorded_digest is not None:
             self.result["recorded_digest"] = self.recorded_digest._asdict()
-        if self.misses_recorded_digest and self.verdict == "pass":
+        if self._misses_recorded_digest and self.verdict == "pass":
             self.result["verdict"] = "undecided"
 
     @property
-    def misses_recorded_digest(self) -> bool:
+    def _misses_recorded_digest(self) -> bool:
         """True if the digest was expected to match the scenario's `x-digest`, but differs."""
         return self.recorded_digest is not None and self.recorded_digest.outcome == "different"
 
@@ -330,8 +335,8 @@ class Run:
         write_bundle(
             path,
             lock=self.lock(),
-            records=self.records,
-            views=self.views,
+            records=self._records,
+            views=self._views,
             result=self.result | {"bundle": str(path)},
             meta={**provenance, **meta},
         )

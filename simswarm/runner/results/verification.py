@@ -41,7 +41,7 @@ def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
             bundle.meta, bundle.meta | {"seed": replay.seed, "digest": replay.digest}
         ),
         # A run may be saved without views.
-        VIEWS: find_changes(bundle.views, _round_trip_json(replay.views) if bundle.views else []),
+        VIEWS: find_changes(bundle.views, _round_trip_json(replay._views) if bundle.views else []),
     }
     for part, found in changes.items():
         differences += [
@@ -52,7 +52,7 @@ def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
 
 def _compare_traces(bundle: Bundle, replay: Run) -> Iterator[str]:
     """Yield only the first record that differs, since later differences follow from it."""
-    replayed = (record.line() for record in replay.records)
+    replayed = (record.line() for record in replay._records)
     for number, pair in enumerate(zip_longest(bundle.lines(), replayed), 1):
         if pair[0] != pair[1]:
             old, new = (

@@ -223,7 +223,7 @@ class GroundTruth:
                 self._on_network_record(record)
             case "raft.role":
                 self._on_raft_role_change(record)
-            case "raft.snapshot" if record.t > 0:
+            case "raft.snapshot" if record.t_ns > 0:
                 self.snapshots += 1
             case "node.manager" if record.get("action") == "stop":
                 self._on_manager_stop(record)
@@ -325,7 +325,7 @@ class GroundTruth:
         match record.get("action"):
             case "start":
                 container = Container(record)
-                self.started_last[container.image] = record.t
+                self.started_last[container.image] = record.t_ns
                 if not container.healthy:
                     self.image_actions["check"].add(container.image)
                 self.containers[key] = container
@@ -378,12 +378,12 @@ class GroundTruth:
         role, term = str(record.get("role", "")), int(record.get("term", 0))
         previous = self.roles.get(record.node)
         if previous is not None and previous[0] == "leader" and role != "leader":
-            self._record_step_down(record.node, previous[1], record.t)
+            self._record_step_down(record.node, previous[1], record.t_ns)
         self.roles[record.node] = (role, term)
         self.term = max(self.term, term)
         if role != "leader":
             return
-        self.leader_changes.append(LeaderChange(record.t, record.node, term))
+        self.leader_changes.append(LeaderChange(record.t_ns, record.node, term))
         leaders = self._leaders.setdefault(term, {})
         leaders[record.node] = None
         self.max_leaders_per_term = max(self.max_leaders_per_term, len(leaders))
@@ -391,7 +391,7 @@ class GroundTruth:
     def _on_manager_stop(self, record: TraceRecord) -> None:
         role, term = self.roles.pop(record.node, ("", 0))
         if role == "leader":
-            self._record_step_down(record.node, term, record.t)
+            self._record_step_down(record.node, term, record.t_ns)
 
     def _record_step_down(self, leader: str, term: int, at: Instant) -> None:
         for position, change in enumerate(self.leader_changes):
@@ -421,7 +421,7 @@ class GroundTruth:
             self.halted[record.node] = str(record.get("reason"))
         if record.get("lose") == "disk":
             self.damaged_disks[record.node] = self.lost_disks[record.node] = None
-            self.disk_lost_at[record.node] = record.t
+            self.disk_lost_at[record.node] = record.t_ns
         self.paused.pop(record.node, None)
         self.stopping.pop(record.node, None)
         if record.node in self.roles:

@@ -70,17 +70,17 @@ class HealthCheckUse:
             case "engine.container" if record.get("action") == "start":
                 self._on_start(record)
             case "engine.container" if record.get("action") == "die":
-                self._stop_watching((record.node, record.get("task")), record.t)
+                self._stop_watching((record.node, record.get("task")), record.t_ns)
             case "engine.health":
                 key = record.node, record.get("task")
-                self._stop_watching(key, record.t, healthy=record.get("healthy"))
+                self._stop_watching(key, record.t_ns, healthy=record.get("healthy"))
             case "engine.listen" if record.get("listening"):
                 container = self._starting.get((record.node, record.get("task")))
-                if container is not None and record.t <= container.first_probe:
+                if container is not None and record.t_ns <= container.first_probe:
                     container.has_listened_in_time = True
             case "process.crash":
                 for key in [key for key in self._starting if key[0] == record.node]:
-                    self._stop_watching(key, record.t)
+                    self._stop_watching(key, record.t_ns)
 
     def _on_start(self, record: TraceRecord) -> None:
         service = self._committed.services_by_name.get(record.get("service", ""))
@@ -94,7 +94,7 @@ class HealthCheckUse:
         result, node = self.used[check], self._committed.nodes.get(task.node_id)
         if result is not None and node is not None and node.node.description is not None:
             rules = get_version_rules(node.node.description.engine_version)
-            first_probe = record.t + predict_first_health_result(health, 0, rules)[0]
+            first_probe = record.t_ns + predict_first_health_result(health, 0, rules)[0]
             self._starting[record.node, task.id] = _StartingContainer(check, result, first_probe)
 
     def _stop_watching(

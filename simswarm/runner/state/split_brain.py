@@ -60,15 +60,15 @@ class SplitBrain:
         ]
         rivals = [name for name in leaders if not is_followed(name)]
         if rivals:
-            self._begin(self._rival_periods, rivals[0], record.t)
+            self._begin(self._rival_periods, rivals[0], record.t_ns)
         else:
-            _end(self._rival_periods, record.t)
+            _end(self._rival_periods, record.t_ns)
         if any(map(is_followed, leaders)):
-            _end(self._stale_periods, record.t)
+            _end(self._stale_periods, record.t_ns)
             if record.kind == "raft.role" and record.node in rivals:
-                self.rival_elections.append(record.t)
+                self.rival_elections.append(record.t_ns)
         elif rivals:
-            self._begin(self._stale_periods, rivals[0], record.t)
+            self._begin(self._stale_periods, rivals[0], record.t_ns)
 
     def explain_stale_state(self, start: Instant, end: Instant) -> str:
         """Explain why the committed state was out of date between two times, or return ""."""

@@ -91,7 +91,7 @@ def report_stalled_store(run: RunFacts) -> Iterator[Remark]:
     if not stalls:
         return
     first = stalls[0]
-    when = "before t = 0" if first.t < 0 else f"at {first.t / SECOND:.1f} s"
+    when = "before t = 0" if first.t_ns < 0 else f"at {first.t:.1f} s"
     later = f", and {plural(len(stalls) - 1, 'more time')}" if len(stalls) > 1 else ""
     message = (
         f"the leader's store stalled ({first.node} {when}{later}): a write waited over "

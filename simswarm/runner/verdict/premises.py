@@ -123,6 +123,8 @@ def _was_error_response_observed(
     if not responses or start is None or end is None:
         return False
     latest = {
-        record.node: record.t for record in trace if record.kind == "call" and record.t <= start
+        record.node: record.t_ns
+        for record in trace
+        if record.kind == "call" and record.t_ns <= start
     }
     return any(latest.get(node, at) <= at <= end for node, at in responses)

@@ -1,7 +1,7 @@
 """Trace records: the events of a run, each with its time and node.
 
-One record is (t, node, kind, fields). `t` is in nanoseconds since the swarm was up, and is printed
-in seconds with nine digits. Plots, viewer, notebooks and most checkers only read the trace.
+One record is (t, node, kind, fields). `t` is in seconds since the swarm was up, and `t_ns` is the
+exact time. Plots, viewer, notebooks and most checkers only read the trace.
 
 The leader records committed changes of objects. A new leader can't know which of the last changes
 the former one recorded before it crashed, so it records them again. `DuplicateFilter` drops these
@@ -32,7 +32,8 @@ from simswarm.swarm.base.trace_schema import (
 class TraceRecord(msgspec.Struct, frozen=True, gc=False):
     """One event in the trace of a run."""
 
-    t: Instant
+    t_ns: Instant
+    """The same time as `t`, in whole nanoseconds."""
     node: str
     kind: str
     names: tuple[str, ...]
@@ -40,9 +41,9 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
     values: tuple[Field, ...]
 
     @property
-    def seconds(self) -> float:
-        """The record's timestamp in seconds since the start of the scenario."""
-        return self.t / 1e9
+    def t(self) -> float:
+        """The time of the event, in seconds since time 0."""
+        return self.t_ns / 1e9
 
     @property
     def fields(self) -> tuple[tuple[str, Field], ...]:
@@ -74,8 +75,8 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
 
         The timestamp `t` is written in seconds, with nine decimal places.
         """
-        seconds, rest = divmod(abs(self.t), 1_000_000_000)
-        sign = "-" if self.t < 0 else ""
+        seconds, rest = divmod(abs(self.t_ns), 1_000_000_000)
+        sign = "-" if self.t_ns < 0 else ""
         head = f'{{"t":{sign}{seconds}.{rest:09d},"node":'.encode()
         body = msgspec.json.encode({"kind": self.kind} | dict(self.fields))
         return head + msgspec.json.encode(self.node) + b"," + body[1:]

@@ -95,7 +95,7 @@ class Recorder:
         self.origin += delay
         earlier, self.records = self.records, TraceStore()
         for record in earlier:
-            self.records.append(replace(record, t=record.t - delay))
+            self.records.append(replace(record, t_ns=record.t_ns - delay))
 
     def _store_and_publish(self, record: TraceRecord) -> None:
         self.records.append(record)

@@ -78,7 +78,7 @@ def _encode_block(block: list[TraceRecord]) -> bytes:
     names: dict[tuple[str, ...], int] = {}
     rows = [
         (
-            record.t,
+            record.t_ns,
             record.node,
             record.kind,
             names.setdefault(record.names, len(names)),

@@ -22,7 +22,7 @@ def verdict(*events):
     text = SCENARIO + "".join(f"  - {event}\n" for event in events)
     run = simswarm.run(text)
     (rule,) = (invariant for invariant in run.result["invariants"] if invariant["name"] == RULE)
-    return run.verdict, rule["checked"], any(record.kind == "node.failed" for record in run.records)
+    return run.verdict, rule["checked"], any(record.kind == "node.failed" for record in run.trace)
 
 
 def test_a_node_that_reads_its_disk_is_checked_at_each_restart():

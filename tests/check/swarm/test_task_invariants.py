@@ -75,7 +75,7 @@ def test_a_task_state_that_goes_back_is_caught():
     watch.on_committed([Updated(high, low)], 5)
     assert watch.holds
     watch.on_committed([Updated(low, high)], 6)
-    assert [v.at for v in watch.violations] == [7]
+    assert [v.at_ns for v in watch.violations] == [7]
     assert "moved backwards from running to starting" in watch.violations[0].message
     assert watch.checked == 2
 

@@ -173,7 +173,7 @@ def test_an_exit_is_timed_only_if_the_container_ended_by_itself(other, exits):
         for t, action in ((0.5, "create"), (1.0, "start"), (4.0, "die"))
     ]
     spans = measure_spans(
-        sorted([assigned(0.0, "running"), other, *container], key=lambda entry: entry.t)
+        sorted([assigned(0.0, "running"), other, *container], key=lambda entry: entry.t_ns)
     )
     assert [span.seconds for span in spans if span.quantity == "exit"] == exits
 

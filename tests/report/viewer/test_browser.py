@@ -295,7 +295,7 @@ def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(visit, outage, scheme):
     won = round(outage.result["raft"]["leader_changes"][-1]["at"] * SECOND)
-    election = build_raft_page(outage.recording(), between=(19 * SECOND, won), at=won)
+    election = build_raft_page(outage._recording(), between=(19 * SECOND, won), at=won)
     for page in (outage.view(at="25s"), election):
         tab = visit(page)
         tab.emulate_media(color_scheme=scheme)
@@ -311,10 +311,10 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
 
     texts = dict.fromkeys(("name", "title", "question", "look_for"), ATTACK)
     run = replace(
-        outage.recording(),
+        outage._recording(),
         scenario=outage.scenario.model_copy(update=texts),
         result=outage.result | {"warnings": [ATTACK], "verdict": ATTACK},
-        records=[attacked(record) for record in outage.records],
+        records=[attacked(record) for record in outage.trace],
         command=ATTACK,
     )
     step = Step(
@@ -363,7 +363,7 @@ def names_by_side(tab):
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_cards_are_grouped_by_partition_and_faults_are_on_the_time_axis(visit, split, scheme):
-    tab = visit(build_swarm_page(replace(split.recording(), command="simswarm run a")), "#t=35")
+    tab = visit(build_swarm_page(replace(split._recording(), command="simswarm run a")), "#t=35")
     tab.emulate_media(color_scheme=scheme)
     assert names_by_side(tab) == [["m1", "w1"], ["m2", "m3", "w2"]]
     lane, span = (tab.locator(part).first.bounding_box() for part in (".faults", ".faults .span"))
@@ -385,7 +385,7 @@ def test_predicting_hides_later_faults_and_the_end_of_a_fault(visit, split):
 
 
 def test_the_offered_command_crashes_the_selected_node_at_the_selected_time(visit, split):
-    run = replace(split.recording(), command="simswarm run split.yaml --seed 1")
+    run = replace(split._recording(), command="simswarm run split.yaml --seed 1")
     tab = visit(build_swarm_page(run), "#t=5.25")
     tab.click(".node h3:text('m2')")
     words = shlex.split(tab.inner_text(".what-if code"))
@@ -413,7 +413,7 @@ def host(visit):
 def poll(tab, run, seconds, timers=()):
     """Update a host page as if the run had only got to this time."""
     builder = RunDataBuilder(run.scenario)
-    builder.add(record for record in run.records if record.t <= seconds * SECOND)
+    builder.add(record for record in run.trace if record.t_ns <= seconds * SECOND)
     tab.evaluate(f"poll({json.dumps(builder.build(seconds * SECOND))}, {json.dumps(timers)})")
 
 
@@ -513,8 +513,8 @@ def median_seeks(tab, go, count):
 def test_1000_tasks_on_100_nodes_are_a_small_and_fast_grid(visit):
     run = simswarm.run(LARGE)
     page = run.view(at="17s")
-    print(f"{len(run.records):,} records, {len(page.html.encode()):,} bytes")
-    assert len(run.records) >= 20_000
+    print(f"{len(run.trace):,} records, {len(page.html.encode()):,} bytes")
+    assert len(run.trace) >= 20_000
     assert len(page.html.encode()) < 5_000_000
     tab = visit(page)
     assert tab.locator(".dense .nodes > li").count() == 100

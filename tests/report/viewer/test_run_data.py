@@ -13,8 +13,8 @@ from simswarm.swarm.base.time import SECOND
 
 
 def advance(builder, run, seconds):
-    new = run.records[builder.record_count :]
-    builder.add(record for record in new if record.t <= seconds * SECOND)
+    new = run.trace[builder.record_count :]
+    builder.add(record for record in new if record.t_ns <= seconds * SECOND)
     return json.loads(json.dumps(builder.build(seconds * SECOND)))
 
 
@@ -37,7 +37,7 @@ def test_the_story_of_a_running_session_tells_what_is_known_so_far(outage):
 def test_a_line_that_waits_for_a_quiet_period_appears_without_a_further_record():
     run = simswarm.run('simswarm: 1\nuntil: 9s\nstack: {services: {web: {image: "web:1"}}}')
     story = advance(RunDataBuilder(run.scenario), run, 9)["story"]
-    assert [text for _, text, *_ in story] == [line.text for line in Story().tell(run.records)]
+    assert [text for _, text, *_ in story] == [line.text for line in Story().tell(run.trace)]
 
 
 def test_a_host_page_may_connect_only_to_its_origin_and_cannot_be_framed():

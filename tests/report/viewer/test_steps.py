@@ -53,7 +53,7 @@ def test_each_message_ends_once_under_the_id_with_which_it_was_sent(outage):
     for record in ended:
         origin = sent[record.get("id")]
         assert origin.values[:4] == record.values[:4]
-        assert origin.t <= record.t
+        assert origin.t_ns <= record.t_ns
     summaries = {record.get("summary") for record in ended}
     assert f"term {outage.result['raft']['term']}, granted" in summaries
 
@@ -128,7 +128,7 @@ def test_the_steps_of_a_hunt_include_faults_replays_and_responses_to_clients():
         "events: [{at: 2s, crash: m2, for: 200ms},\n"
         "  {at: 1s, replay: {share: 50%, delay: 100ms}, for: 1s}]\nx-hunt: {violated: ''}\n"
     )
-    records = run.recording().records
+    records = run._recording().records
     assert trace_digest(records) == run.result["trace_digest"]
     steps = extract_raft_steps(records)
     assert [step.node for step in steps if step.fault and step.state] == ["m2"]

@@ -19,7 +19,7 @@ def states(tracks, seconds=1e9):
 
 
 def test_a_dead_leader_is_still_believed_to_run_its_task(outage):
-    tracks = Tracks(outage.records)
+    tracks = Tracks(outage.trace)
     assert states(tracks.nodes, 19.999)["m1"].role == "leader"
     m1 = states(tracks.nodes, 20)["m1"]
     assert (m1.outage, m1.role, m1.status) == ("no power", "", "ready")
@@ -34,9 +34,7 @@ def test_a_dead_leader_is_still_believed_to_run_its_task(outage):
 
 
 def test_a_waiting_task_has_the_reason_that_explain_gives(outage):
-    (waiting,) = [
-        task for task in states(Tracks(outage.records).tasks, 5).values() if not task.node
-    ]
+    (waiting,) = [task for task in states(Tracks(outage.trace).tasks, 5).values() if not task.node]
     assert waiting.detail == explain_task(outage.scenario, "gpu.1", 5 * SECOND).error != ""
 
 
@@ -92,9 +90,9 @@ def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
     size = len(run.view().html.encode())
     print(f"{lesson.stem}: {size:,} bytes")
     assert size < 300_000
-    tracks, truth, records = Tracks(run.records), GroundTruth(), list(reversed(run.records))
-    for view in run.views[1:]:
-        while records and records[-1].t <= view["t"] * SECOND:
+    tracks, truth, records = Tracks(run.trace), GroundTruth(), list(reversed(run.trace))
+    for view in run._views[1:]:
+        while records and records[-1].t_ns <= view["t"] * SECOND:
             truth.on_record(records.pop())
         nodes, tasks = states(tracks.nodes, view["t"]), states(tracks.tasks, view["t"])
         for name, node in view["nodes"].items():

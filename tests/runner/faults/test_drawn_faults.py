@@ -295,7 +295,7 @@ def test_a_fork_has_the_same_faults_up_to_its_moment_and_after():
     scenario = load_scenario(text(3))
     fork = simswarm.run(fork_scenario(scenario, 70 * SECOND, ["crash: w1"], 5), seed=5)
     told = [
-        [(record.t, record.get("text")) for record in run.trace if record.kind == "event"]
+        [(record.t_ns, record.get("text")) for record in run.trace if record.kind == "event"]
         for run in (simswarm.run(scenario, seed=5), fork)
     ]
     assert [one for one in told[1] if one not in told[0]] == [(70 * SECOND, "crash w1")]

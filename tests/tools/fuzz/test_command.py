@@ -36,7 +36,7 @@ def test_the_hand_written_scenario_keeps_its_digest_and_story():
     """If a new model version changes them, copy the new values from this test's failure."""
     run = run_checked(SCENARIO, commands_are_valid=True)
     assert (run.verdict, run.digest) == ("pass", DIGEST)
-    assert format_story(run.story_lines()) == STORY.read_text(encoding="utf-8")
+    assert format_story(run._story_lines()) == STORY.read_text(encoding="utf-8")
 
 
 def test_a_search_of_the_correct_code_passes(fuzz_here):

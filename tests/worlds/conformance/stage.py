@@ -111,7 +111,7 @@ class SimStage:
         self.world.mark_origin()
 
     def on_record(self, record: Any) -> None:
-        self.records.append((record.t, record.node, record.kind, dict(record.fields)))
+        self.records.append((record.t_ns, record.node, record.kind, dict(record.fields)))
 
     def on_boot(self, host: Any, image: Any, effects: Any) -> None: ...
 

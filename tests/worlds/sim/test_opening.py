@@ -116,7 +116,7 @@ until: 53s
 
 def has_all_names_back(seed):
     """True if w2 has had each name at some time in the 2.5 s after the heal."""
-    records = simswarm.run(CUT_OFF, seed=seed).records
+    records = simswarm.run(CUT_OFF, seed=seed).trace
     tasks = TaskListings(records).tasks.values()
     names = [task.listed["w2"] for task in tasks if task.node != "w2"]
     assert len(names) == 5

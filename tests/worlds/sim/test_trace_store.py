@@ -14,14 +14,14 @@ from simswarm.worlds.sim import trace_store
 @pytest.mark.slow
 def test_a_run_with_a_spilled_trace_has_the_same_records(monkeypatch):
     whole = simswarm.run("leader-crash")
-    records = list(whole.records)
+    records = list(whole._records)
     monkeypatch.setattr(trace_store, "BLOCK", 7)
     monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 2)
     spilled = simswarm.run("leader-crash")
-    assert list(spilled.records) == records
+    assert list(spilled._records) == records
     assert spilled.result["trace_digest"] == whole.result["trace_digest"]
     for index in (0, 14, -1, slice(10, 40, 3), slice(-9, None)):
-        assert spilled.records[index] == records[index]
+        assert spilled._records[index] == records[index]
 
 
 @pytest.mark.slow

@@ -200,10 +200,10 @@ def test_records_before_the_origin_get_negative_times_when_it_is_marked():
     world.mark_origin()
     world.observe("", "event", text="up")
     assert (world.origin, world.t) == (3 * SECOND, 0)
-    assert (world.trace[0].t, world.trace[0].kind) == (-2 * SECOND, "process.boot")
-    assert (world.trace[-1].t, world.trace[-1].kind) == (0, "event")
+    assert (world.trace[0].t_ns, world.trace[0].kind) == (-2 * SECOND, "process.boot")
+    assert (world.trace[-1].t_ns, world.trace[-1].kind) == (0, "event")
     assert watcher.seen["record"] == len(world.trace)
-    assert all(one.t <= other.t for one, other in pairwise(world.trace))
+    assert all(one.t_ns <= other.t_ns for one, other in pairwise(world.trace))
 
 
 def test_running_to_the_past_or_the_present_does_nothing():

@@ -52,7 +52,7 @@ def test_three_managers_and_two_workers_form_a_swarm_and_run_a_service():
     assert len(running(world)) == 4
     assert len(set(running(world))) == 4
     assert [record.node for record in leaders(world)] == ["m1"]
-    assert leaders(world)[0].t < 0
+    assert leaders(world)[0].t_ns < 0
 
 
 def test_a_worker_that_dies_is_replaced_after_its_heartbeats_and_the_restart_delay():
@@ -69,7 +69,7 @@ def test_a_worker_that_dies_is_replaced_after_its_heartbeats_and_the_restart_del
         if record.kind == "node.state" and record.get("to") == "down"
     )  # fmt: skip
     assert down.get("subject") == "w1"
-    assert 9 * SECOND < down.t - crashed < 17 * SECOND
+    assert 9 * SECOND < down.t_ns - crashed < 17 * SECOND
     world.boot("w1")
     world.run(world.now + 20 * SECOND)
     back = [record for record in world.trace if record.get("subject", None) == "w1"][-1]

@@ -376,7 +376,7 @@ class _Observer:
         }
         failed_needs: defaultdict[str, set[str]] = defaultdict(set)
         for record in runner.world.trace:
-            if record.kind == "application.needs" and record.t > fault_at:
+            if record.kind == "application.needs" and record.t_ns > fault_at:
                 failed_needs[record.get("service")].add(record.get("name"))
         effects = {}
         for name in self._job.services:

@@ -27,7 +27,7 @@ def replay_finding(scenario: str, fault_at: Instant, path: Path | None) -> Repla
     run.command = "simswarm audit STACK --out DIR"
     if path is not None:
         run.command = f"simswarm run {shlex.quote(str(path))}"
-    recording = run.recording()
+    recording = run._recording()
     at = min(find_moment_of_damage(recording, fault_at), recording.end)
     return Replay(build_swarm_page(recording, at=at).html, at)
 
@@ -41,7 +41,9 @@ def find_moment_of_damage(recording: Recording, fault_at: Instant) -> Instant:
     failure = recording.first_failure
     if failure is not None and failure < recording.end:
         return failure
-    losses = [record.t for record in recording.records if record.t >= fault_at and _is_loss(record)]
+    losses = [
+        record.t_ns for record in recording.records if record.t_ns >= fault_at and _is_loss(record)
+    ]
     if not losses:  # Nothing has stopped: a task is stuck, which the final state shows.
         return recording.end
     # Tasks that have exited were replaced, except for the last one.
