@@ -42,7 +42,8 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import find_awaited_lost_tasks
 from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.runner.traffic.single_requests import SingleRequests
-from simswarm.scenario.grammar.variables import RESOLVES
+from simswarm.scenario.grammar.cel import Condition
+from simswarm.scenario.grammar.variables import NODE, RESOLVES
 from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
@@ -348,20 +349,24 @@ class Simulation:
 
 def depends_on_time(scenario: Scenario) -> bool:
     """Return True if any condition in a scenario refers to the current time or to traffic."""
-    return any(path[0] in ("time", "flows") for path in _collect_variable_paths(scenario))
+    paths = [path for condition in _list_conditions(scenario) for path in condition.paths]
+    return any(path.parts[0] in ("time", "flows") for path in paths)
 
 
 def depends_on_gossip(scenario: Scenario) -> bool:
     """Return True if any condition of a scenario depends on gossip."""
+    variables = {RESOLVES, *(name for name in NODE if name.startswith("gossip_"))}
+    # Search the tokens, because the path of `nodes[n].gossip_members` ends at `nodes`.
     return any(
-        str(path[-1]).startswith("gossip_") or RESOLVES in path[2:3]
-        for path in _collect_variable_paths(scenario)
+        token.text.strip("'\"") in variables
+        for condition in _list_conditions(scenario)
+        if any(path.parts[0] == "nodes" for path in condition.paths)
+        for token in condition.tokens
     )
 
 
-def _collect_variable_paths(scenario: Scenario) -> list[Sequence[object]]:
-    """Return the paths of all variables that the conditions name."""
+def _list_conditions(scenario: Scenario) -> list[Condition]:
+    """Return the conditions of all expectations and events."""
     conditions = [getattr(expectation.check, "condition", None) for expectation in scenario.expect]
     conditions += [event.when for event in scenario.events]
-    paths = [path for condition in conditions if condition is not None for path in condition.paths]
-    return [path.parts for path in paths]
+    return [condition for condition in conditions if condition is not None]

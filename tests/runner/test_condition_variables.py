@@ -58,6 +58,14 @@ expect:
 """)
 
 
+@pytest.mark.parametrize(
+    "condition",
+    ["nodes[n].gossip_members == 2", "nodes[n]['gossip_mismatch'] == ''"],
+)
+def test_a_gossip_variable_in_a_macro_turns_gossip_on(condition):
+    assert not not_passed(f'expect: [{{at_end: "nodes.all(n, {condition})"}}]')
+
+
 def test_conditions_see_the_counters_and_errors_of_each_flow():
     assert not not_passed("""
 traffic: [{name: users, to: web, rate: 5/s}, {to: web, rate: 5/s, via: vip, from: m1}]
