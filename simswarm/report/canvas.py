@@ -18,9 +18,12 @@ from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.font_manager import FontProperties
+    from matplotlib.transforms import Bbox
 
 LABEL_WIDTH = 100
 """The number of characters that fit on a line of the legend of a new figure."""
+PADDING = 3
+"""The gap around the text of the caller's axes, in points."""
 
 
 class Canvas:
@@ -112,19 +115,53 @@ class Canvas:
 
 
 def _fit_text(axes: Axes, notes: Sequence[str]) -> None:
-    """Wrap the labels of the caller's axes to their size, and add a legend below them."""
+    """Wrap the labels of the caller's axes to the room that they have, and add a legend below."""
     points = 72 / axes.figure.dpi
-    x_label, y_label = axes.xaxis.label, axes.yaxis.label
-    width, height = axes.bbox.size * points
-    x_label.set_text(_wrap_to_width(x_label.get_text(), width, x_label.get_fontproperties()))
-    height -= _add_legend_below(axes, notes)
-    y_label.set_text(_wrap_to_width(y_label.get_text(), height, y_label.get_fontproperties()))
-    if axes.figure.figure.get_layout_engine() is None:
-        _shrink_into_cell(axes)
+    cell = _find_cell(axes)
+    labels = [(label, label.get_text()) for label in (axes.xaxis.label, axes.yaxis.label)]
+    # Each label takes room from the other one, so the second pass corrects the first.
+    for _ in range(2):
+        left, below = _measure_margins(axes)
+        width, height = axes.bbox.width * points + left, axes.bbox.height * points
+        if cell is not None:
+            width = min(width, cell.width * points - 2 * PADDING)
+        below += _add_legend_below(axes, notes, width)
+        if cell is not None:
+            height = min(height, cell.height * points - below - 2 * PADDING)
+        for (label, text), room in zip(labels, (width - left, height), strict=True):
+            label.set_text(_wrap_to_width(text, room, label.get_fontproperties()))
+    _add_legend_below(axes, notes, width)
+    if cell is not None and axes.figure.figure.get_layout_engine() is None:
+        _shrink_into(axes, cell)
 
 
-def _add_legend_below(axes: Axes, notes: Sequence[str]) -> float:
-    """Add a legend in as many columns as fit below the axes, and return its height in points."""
+def _find_cell(axes: Axes) -> Bbox | None:
+    """Return the pixels that a subplot and its text may use, or None if it has a fixed position.
+
+    The gap between two subplots belongs to the upper one, or to the right one.
+    """
+    from matplotlib.transforms import Bbox
+
+    if (spec := axes.get_subplotspec()) is None or spec.get_topmost_subplotspec() != spec:
+        return None
+    _, tops, _, rights = spec.get_gridspec().get_grid_positions(axes.figure)
+    xs, ys = [0, *rights[:-1], 1], [1, *tops[1:], 0]
+    columns, rows = spec.colspan, spec.rowspan
+    cell = Bbox.from_extents(xs[columns.start], ys[rows.stop], xs[columns.stop], ys[rows.start])
+    return cell.transformed(axes.figure.transSubfigure).padded(-PADDING * axes.figure.dpi / 72)
+
+
+def _measure_margins(axes: Axes) -> tuple[float, float]:
+    """Return the room that ticks and labels take to the left of the axes and below, in points."""
+    points = 72 / axes.figure.dpi
+    y_axis, x_axis = axes.yaxis.get_tightbbox(), axes.xaxis.get_tightbbox()
+    left = max(axes.bbox.x0 - y_axis.x0, 0) if y_axis and axes.axison else 0
+    below = max(axes.bbox.y0 - x_axis.y0, 0) if x_axis and axes.axison else 0
+    return left * points, below * points + PADDING
+
+
+def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
+    """Give the axes a legend of at most `width` points below them, and return its height."""
     from matplotlib import rcParams
     from matplotlib.font_manager import FontProperties
     from matplotlib.transforms import offset_copy
@@ -132,11 +169,7 @@ def _add_legend_below(axes: Axes, notes: Sequence[str]) -> float:
     handles, labels = axes.get_legend_handles_labels()
     if not handles and not notes:
         return 0.0
-    points = 72 / axes.figure.dpi
-    left_axis, bottom_axis = axes.yaxis.get_tightbbox(), axes.xaxis.get_tightbbox()
-    left = max(axes.bbox.x0 - left_axis.x0, 0) * points if left_axis else 0
-    below = max(axes.bbox.y0 - bottom_axis.y0, 0) * points if bottom_axis else 0
-    width = axes.bbox.width * points + left
+    left, below = _measure_margins(axes)
     font = FontProperties(size=rcParams["legend.fontsize"])
     handle_width = 2.5 * font.get_size_in_points()
     widest = handle_width + max((measure_text(label, font) for label in labels), default=0)
@@ -150,7 +183,7 @@ def _add_legend_below(axes: Axes, notes: Sequence[str]) -> float:
         frameon=False,
         loc="upper left",
         bbox_to_anchor=(0, 0),
-        bbox_transform=offset_copy(axes.transAxes, axes.figure, -left, -below - 3, "points"),
+        bbox_transform=offset_copy(axes.transAxes, axes.figure, -left, -below, "points"),
         borderpad=0,
         borderaxespad=0,
         labelspacing=0.2,
@@ -159,36 +192,28 @@ def _add_legend_below(axes: Axes, notes: Sequence[str]) -> float:
         handletextpad=0.5,
     )
     legend.get_title().set_parse_math(False)
-    return float(legend.get_window_extent().height * points)
+    return float(legend.get_window_extent().height * 72 / axes.figure.dpi)
 
 
-def _shrink_into_cell(axes: Axes) -> None:
-    """Shrink the axes until their text is inside their cell of the figure's grid."""
+def _shrink_into(axes: Axes, cell: Bbox) -> None:
+    """Make room for the text inside the cell, as a layout engine would, but move no other axes."""
     from matplotlib.transforms import Bbox
 
-    if (spec := axes.get_subplotspec()) is None or spec.get_topmost_subplotspec() != spec:
-        return  # The caller chose the position.
-    rows, columns = spec.get_gridspec().get_geometry()
-    bottoms, tops, lefts, rights = spec.get_gridspec().get_grid_positions(axes.figure)
-    # The gap between two subplots belongs to the labels of the upper one, or of the right one.
-    cell = Bbox.from_extents(
-        rights[spec.colspan.start - 1] if spec.colspan.start else 0,
-        tops[spec.rowspan.stop] if spec.rowspan.stop < rows else 0,
-        lefts[spec.colspan.stop] if spec.colspan.stop < columns else 1,
-        bottoms[spec.rowspan.start - 1] if spec.rowspan.start else 1,
-    ).padded(-0.01)
-    used = axes.get_tightbbox().transformed(axes.figure.transSubfigure.inverted())
-    box = axes.get_position()
+    box, used = axes.bbox, axes.get_tightbbox()
     left, bottom = max(cell.x0 - used.x0, 0), max(cell.y0 - used.y0, 0)
     if left < box.width and bottom < box.height:
-        axes.set_position(Bbox.from_extents(box.x0 + left, box.y0 + bottom, box.x1, box.y1))
+        smaller = Bbox.from_extents(box.x0 + left, box.y0 + bottom, box.x1, box.y1)
+        axes.set_position(smaller.transformed(axes.figure.transSubfigure.inverted()))
         axes.set_in_layout(True)  # `set_position` excludes axes from a later `tight_layout`.
 
 
 def _wrap_to_width(text: str, width: float, font: FontProperties) -> str:
-    """Break a text into lines of `width` points, at spaces and at the dots of a setting's path."""
+    """Break a text into lines of `width` points, at spaces and at the dots of a setting's path.
+
+    A number stays on the same line as its unit.
+    """
     lines = [""]
-    for word in re.split(r"(?<=[ \n])|(?<=[a-z]\.)(?=[a-z])", text.replace("\n", " ")):
+    for word in re.split(r"(?<=\D )|(?<=[a-z]\.)(?=[a-z])", text.replace("\n", " ")):
         if lines[-1] and measure_text((lines[-1] + word).rstrip(), font) > width:
             lines.append("")
         lines[-1] += word

@@ -181,7 +181,7 @@ def draw_limits(axes: Axes, limits: Sequence[Limit], edge: float, *, is_vertical
         if limit.value <= edge:
             draw_line(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
         else:
-            axes.plot([], [], " ", color="black", label=f"{limit.label} (off the axis)")
+            axes.plot([], [], " ", color="black", label=f"{limit.label} (off scale)")
 
 
 def _select_nearest_rank(values: Sequence[float], share: float) -> float:
@@ -223,6 +223,7 @@ def ecdf(
     samples: Mapping[str, Sample],
     limits: Sequence[Limit] = (),
     *,
+    column: str = "seconds",
     notes: Sequence[str] = (),
     ax: Axes | None = None,
 ) -> Drawing:
@@ -235,6 +236,7 @@ def ecdf(
         unit: The label of the horizontal axis.
         samples: Maps each legend label to its data, in drawing order.
         limits: Values to mark with vertical lines.
+        column: The name of the measured values in the figure's data.
         notes: Lines to add to the legend.
         ax: The axes to draw on, instead of a new figure.
 
@@ -248,12 +250,16 @@ def ecdf(
     canvas = Canvas(title, ax)
     axes = canvas.axes
     edge = 1.1 * compute_axis_maximum(list(samples.values()), limits)
+    counts = {sample.describe_runs() for sample in samples.values()}
+    # The caller's axes may be narrow, so their legend states a common number of runs only once.
+    is_count_shared = not canvas.is_own_figure and len(samples) > 1 and len(counts) == 1
+    canvas.notes += [f"each curve: {count}" for count in counts if is_count_shared]
     rows: list[dict[str, Cell]] = []
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
         colour, dash = canvas.choose_line_style(number)
         runs = sample.describe_runs()
-        label = runs if name == ALL_RUNS else f"{name} ({runs})"
+        label = runs if name == ALL_RUNS else name if is_count_shared else f"{name} ({runs})"
         # later curves are thinner, so that equal ones don't hide each other
         width = rcParams["lines.linewidth"] * (2 - (number + 1) / len(samples))
         first = instants[0] if sample.reached else 0.0
@@ -265,14 +271,14 @@ def ecdf(
             axes.plot(corners[0][-1], shares[-1], ">", color=colour)
         censored = Counter(sample.waited)
         rows += [
-            {"sample": name, "seconds": instant, "share": share, "censored": censored[instant]}
+            {"sample": name, column: instant, "share": share, "censored": censored[instant]}
             for instant, share in zip(instants, shares, strict=True)
         ]
     draw_limits(axes, limits, edge, is_vertical=True)
     axes.set_xlabel(unit)
-    axes.set_ylabel("cumulative fraction of runs")
+    axes.set_ylabel("cumulative fraction of runs" if ax is None else "fraction of runs")
     axes.set_ylim(-0.02, 1.02)
     canvas.add_grid()
     canvas.notes += [*build_censoring_notes(samples.values()), *notes]
     canvas.add_bottom_legend()
-    return canvas.finish(("sample", "seconds", "share", "censored"), rows)
+    return canvas.finish(("sample", column, "share", "censored"), rows)

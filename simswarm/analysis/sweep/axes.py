@@ -24,6 +24,8 @@ class Axis(NamedTuple):
     limit: float | None = None
     symbol: str = ""
     """`s` or `%`; empty for a count."""
+    short_title: str | None = None
+    """A title for small axes, if `title` is too long for them."""
 
     @property
     def unit(self) -> str:
@@ -68,7 +70,8 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
         case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
         case expect.DeadlineExpectation() | expect.Eventually():
-            return Axis(f"seconds until '{measure}' holds", _to_seconds(check.within), "s")
+            title = f"seconds until '{measure}' holds"
+            return Axis(title, _to_seconds(check.within), "s", f"{measure} (seconds)")
         case _:
             return Axis(measure)
 

@@ -43,6 +43,8 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 MAX_NOTES = 20
+MAX_NOTES_ON_AXES = 3
+"""The number of notes in the legend of the caller's axes, which can't grow to fit more."""
 _MEASURE_ENDINGS = ("", ".censored", ".waited", ".partial")
 
 
@@ -341,12 +343,16 @@ class Table:
         limit_varies = any(path.startswith("expect.") for path in self.grid)
         limits = [] if axis.limit is None or limit_varies else [Limit(axis.limit, axis.unit)]
         title = f"{self.name}: {measure}"
+        unit = axis.title if ax is None else axis.short_title or axis.title
+        most_notes = MAX_NOTES if ax is None else MAX_NOTES_ON_AXES
         if kind == "ecdf" or (kind is None and by is None):
             paths = [by] if by else self.grid
-            samples = self.samples(measure, paths)
-            notes = self._list_legend_notes(paths)
+            groups = _group_rows(self._rows, paths, is_short=ax is not None)
+            samples = {label: sample(rows, measure) for label, rows in groups.items()}
+            column = "seconds" if axis.symbol == "s" else "value"
+            notes = self._list_legend_notes(paths, most_notes)
             return self._protect_inputs(
-                ecdf(title, axis.title, samples, limits, notes=notes, ax=ax)
+                ecdf(title, unit, samples, limits, column=column, notes=notes, ax=ax)
             )
         if kind not in (None, "band"):
             raise ValueError(_format_unknown_name("kind", kind, ("band", "ecdf")))
@@ -355,15 +361,15 @@ class Table:
         others = [path for path in self.grid if path != by]
         curves = {
             label: _group_samples_by_value(rows, by, measure)
-            for label, rows in _group_rows(self._rows, others).items()
+            for label, rows in _group_rows(self._rows, others, is_short=ax is not None).items()
         }
         has_unlimited = is_unlimited_at_zero(by) and any("0" in curve for curve in curves.values())
         parameter = f"{by} (0: no limit)" if has_unlimited else by
-        notes = self._list_legend_notes(self.grid)
+        notes = self._list_legend_notes(self.grid, most_notes)
         drawing = plot_percentile_band(
             title,
             parameter,
-            axis.title,
+            unit,
             curves,
             limits,
             is_categorical=has_unlimited,
@@ -372,12 +378,12 @@ class Table:
         )
         return self._protect_inputs(drawing)
 
-    def _list_legend_notes(self, paths: Sequence[str]) -> list[str]:
+    def _list_legend_notes(self, paths: Sequence[str], most: int) -> list[str]:
         notes = self.list_notes(paths)
         if failed := int(np.sum(self["verdict"] == "bug")):
             notes.insert(0, f"without {plural(failed, 'run')} in which simswarm failed")
-        if len(notes) > MAX_NOTES:
-            notes[MAX_NOTES:] = [f"and {len(notes) - MAX_NOTES} more"]
+        if len(notes) > most:
+            notes[most:] = [f"and {len(notes) - most} more"]
         return notes
 
     def _protect_inputs(self, drawing: Drawing) -> Drawing:
@@ -398,11 +404,19 @@ class Table:
         return "\n".join([*lines, f"columns: {', '.join(self.columns)}"])
 
 
-def _group_rows(rows: Sequence[Row], paths: Sequence[str]) -> dict[str, list[Row]]:
-    """Group runs by the values of these paths, under labels such as `cluster.managers=3`."""
+def _group_rows(
+    rows: Sequence[Row], paths: Sequence[str], *, is_short: bool = False
+) -> dict[str, list[Row]]:
+    """Group runs by the values of these paths, under labels such as `cluster.managers=3`.
+
+    Short labels, such as `managers=3`, have only the last key of each path if those keys differ.
+    """
+    names = {path: path.rpartition(".")[2] for path in paths}
+    if not is_short or len(set(names.values())) < len(paths):
+        names = {path: path for path in paths}
     groups: dict[str, list[Row]] = {}
     for row in rows:
-        label = ", ".join(f"{path}={row[path]}" for path in paths) or ALL_RUNS
+        label = ", ".join(f"{names[path]}={row[path]}" for path in paths) or ALL_RUNS
         groups.setdefault(label, []).append(row)
     return groups
 
