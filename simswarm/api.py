@@ -28,7 +28,7 @@ from simswarm.swarm.model.strategies import BUILT_IN, Strategy, StrategyFunction
 
 
 def run(
-    source: str | Path | Scenario,
+    source: str | Path | Mapping[str, Any] | Scenario,
     seed: int | None = None,
     set: Mapping[str, Any] | None = None,
     *,
@@ -43,7 +43,7 @@ def run(
 
     Args:
         source: The scenario: the path of a file, the name of a built-in scenario such as
-            `"leader-crash"`, YAML or JSON text (see `load_scenario`), or a `Scenario`.
+            `"leader-crash"`, YAML text or a mapping (see `load_scenario`), or a `Scenario`.
         seed: The random seed. Defaults to the scenario's seed.
         set: Overrides of scenario settings, by path, such as `{"cluster.managers": 5}`. Not allowed
             if `source` is a `Scenario`; pass them to `load_scenario` instead.
@@ -99,7 +99,9 @@ def run(
     return finished_run
 
 
-def resolve_scenario(source: str | Path | Scenario, set: Mapping[str, Any] | None) -> Scenario:
+def resolve_scenario(
+    source: str | Path | Mapping[str, Any] | Scenario, set: Mapping[str, Any] | None
+) -> Scenario:
     """Return the scenario for the `source` and `set` arguments of `run`, loading it if needed."""
     if isinstance(source, Scenario):
         if set:
@@ -120,5 +122,5 @@ def resolve_strategy(strategy: str | StrategyFunction) -> Strategy:
     return Strategy(strategy)
 
 
-def _is_file(source: str | Path | Scenario) -> bool:
-    return not isinstance(source, Scenario) and not is_text(source)
+def _is_file(source: str | Path | Mapping[str, Any] | Scenario) -> bool:
+    return not isinstance(source, Scenario | Mapping) and not is_text(source)

@@ -1,9 +1,12 @@
-"""A scenario's source is a path or text, and anything else gets a clear error."""
+"""A scenario's source is a path, text or a mapping, and anything else gets a clear error."""
 
 import json
+from pathlib import Path
 
+import numpy as np
 import pytest
 
+import simswarm
 from simswarm.api import resolve_scenario
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import ScenarioError
@@ -22,6 +25,34 @@ def test_an_overlong_file_name_is_a_scenario_error():
 
 
 @pytest.mark.parametrize("load", [resolve_scenario, load_scenario])
-def test_a_dictionary_is_refused_with_a_hint(load):
-    with pytest.raises(ScenarioError, match=r"found dict; pass json\.dumps"):
-        load({"simswarm": 1}, None)
+def test_a_mapping_is_a_scenario_with_paths_relative_to_the_current_directory(
+    load, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    Path("stack.yml").write_text("services: {web: {image: nginx}}")
+    title = "on: 010 # \N{SPOUTING WHALE}"
+    data = {"simswarm": 1, "title": title, "stack": Path("stack.yml")}
+    scenario = load(data | {"cluster": {"managers": np.int64(5)}}, {"cluster.workers": 1})
+    assert (scenario.title, scenario.cluster.managers, scenario.cluster.workers) == (title, 5, 1)
+    assert scenario.stack == load(data | {"stack": "stack.yml"}, None).stack != ()
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        ({"simswarm": 1, "cluster": {"manager": 3}}, r'"manager": 3\n.*did you mean'),
+        ({"events": [{"crash": {"m1"}}]}, r"scenario\['events'\]\[0\]\['crash'\]: .* found set"),
+        ([], "found list"),
+    ],
+)
+def test_an_error_shows_the_wrong_value(source, message):
+    with pytest.raises(ScenarioError, match=message):
+        simswarm.run(source)
+
+
+def test_a_mapping_gives_the_run_of_its_text_and_the_trace_prints_as_a_summary():
+    data = {"simswarm": 1, "until": "1s", "cluster": {"managers": 1, "workers": 0}}
+    run = simswarm.run(data)
+    assert (run.digest, run.command) == (simswarm.run(json.dumps(data)).digest, "")
+    assert repr(run.trace).startswith(f"<Trace: {len(run.trace)} records from ")
+    assert len(repr(run.trace)) < 200

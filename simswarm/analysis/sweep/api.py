@@ -34,7 +34,7 @@ Measure: TypeAlias = str | Callable[[Run], Any] | Mapping[str, Callable[[Run], A
 
 @protecting_inputs()
 def sweep(
-    source: str | Path | Scenario,
+    source: str | Path | Mapping[str, Any] | Scenario,
     seeds: int | str | Iterable[int] | None = None,
     grid: Mapping[str, Iterable[Any]] | None = None,
     *,

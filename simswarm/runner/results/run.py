@@ -11,6 +11,7 @@ from __future__ import annotations
 import shlex
 import sys
 import warnings
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -59,6 +60,14 @@ class Trace(tuple[TraceRecord, ...]):
     """
 
     __slots__ = ()
+
+    def __repr__(self) -> str:
+        if not self:
+            return "<Trace: 0 records>"
+        kinds = Counter(record.kind for record in self)
+        common = ", ".join(f"{count:,} {kind}" for kind, count in kinds.most_common(3))
+        span = f"from {self[0].t:g} s to {self[-1].t:g} s"
+        return f"<Trace: {plural(len(self), 'record')} {span}; most common: {common}>"
 
     def records(self, kind: str | None = None, node: str | None = None) -> list[TraceRecord]:
         """Return the records that match a kind and a node, in chronological order.

@@ -69,6 +69,7 @@ from simswarm.scenario.shipped import find_scenario, list_shipped_scenarios
 from simswarm.scenario.text.files import (
     NamedFiles,
     UnreadableFileError,
+    format_mapping,
     is_text,
     read_text,
 )
@@ -126,15 +127,18 @@ def load_data(data: dict[str, Any]) -> Scenario:
 
 
 def load_scenario(
-    source: str | FilePath, set: Settings | None = None, *, runnable: bool = False
+    source: str | FilePath | Mapping[str, Any],
+    set: Settings | None = None,
+    *,
+    runnable: bool = False,
 ) -> Scenario:
     """Load and validate a scenario, together with the stack files that it refers to.
 
     Args:
         source: The path of a scenario file, the name of a built-in scenario such as
-            `"leader-crash"`, or YAML text. A string is treated as YAML if it contains a newline or
-            a colon followed by a space, or starts with `{`. Paths in the scenario are relative to
-            its file, or to the current directory for YAML text.
+            `"leader-crash"`, YAML text, or a mapping with the same keys. A string is treated as
+            YAML if it contains a newline or a colon followed by a space, or starts with `{`. Paths
+            in the scenario are relative to its file, or otherwise to the current directory.
         set: Values that override those in the file, keyed by path as for `--set`, such as
             `{"cluster.managers": 5}`. Files that they name are relative to the current directory.
         runnable: If True, also refuse valid features that simswarm can't run yet.
@@ -155,7 +159,9 @@ def load_scenario(
         >>> scenario.events[0].verb
         'crash'
     """
-    if not is_text(source) and str(source) in list_shipped_scenarios():
+    if isinstance(source, Mapping):
+        source = format_mapping(source)
+    elif not is_text(source) and str(source) in list_shipped_scenarios():
         source = find_scenario(str(source))
     return require_valid(*read_scenario(source, set or {}), runnable=runnable).scenario
 

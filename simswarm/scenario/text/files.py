@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import codecs
 import errno
+import json
 import os
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
-from typing import Literal
+from typing import Any, Literal
 
 from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import open_file, read_file
@@ -80,11 +81,36 @@ def is_text(source: object) -> bool:
     if isinstance(source, str):
         return "\n" in source or ": " in source or source.lstrip().startswith("{")
     if not isinstance(source, os.PathLike):
-        hint = "; pass json.dumps(…) of it" if isinstance(source, Mapping) else ""
         raise ScenarioError(
-            f"expected a scenario's path or YAML text, found {type(source).__name__}{hint}"
+            f"expected a scenario's path or YAML text, found {type(source).__name__}"
         )
     return False
+
+
+def format_mapping(scenario: Mapping[str, Any]) -> str:
+    """Return a scenario's data as JSON text, with one value per line for the excerpts of errors.
+
+    Raises:
+        ScenarioError: It contains a value that a file can't express.
+    """
+
+    def simplify(value: object, path: str) -> object:
+        if hasattr(value, "tolist"):  # numpy's numbers and arrays
+            value = value.tolist()
+        match value:
+            case None | str() | int() | float():
+                return value
+            case os.PathLike():
+                return os.fspath(value)
+            case Mapping():
+                return {str(key): simplify(item, f"{path}[{key!r}]") for key, item in value.items()}
+            case list() | tuple() | range():
+                return [simplify(item, f"{path}[{index}]") for index, item in enumerate(value)]
+        raise ScenarioError(
+            f"{path}: expected a string, number, list or mapping, found {type(value).__name__}"
+        )
+
+    return json.dumps(simplify(scenario, TEXT_NAME), indent=2, ensure_ascii=False)
 
 
 def get_base_directory(source: str | FilePath) -> FilePath:
