@@ -129,7 +129,9 @@ class Sample(Value, frozen=True):
         and as infinite for the upper limit. With too few runs, the limits are 0 and infinity.
         """
         risk = (1 - confidence) / 2
-        earliest = [0.0, *sorted(self.reached + self.waited)]
+        # Only a user's function can measure a negative value.
+        least = -inf if min(self.reached, default=0) < 0 else 0.0
+        earliest = [least, *sorted(self.reached + self.waited)]
         latest = [inf] * (1 + len(self.waited)) + sorted(self.reached, reverse=True)
         return earliest[_find_confidence_rank(self.size, share, risk)], latest[
             _find_confidence_rank(self.size, 1 - share, risk)

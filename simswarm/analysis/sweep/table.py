@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from itertools import compress
@@ -20,6 +21,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from simswarm.analysis.sweep.axes import Axis, build_axis, is_unlimited_at_zero
+from simswarm.analysis.sweep.job import Cell, load_cell_scenario
 from simswarm.analysis.sweep.notes import summarize_notes
 from simswarm.analysis.sweep.sweep import collect_assumptions, sample
 from simswarm.report.band import plot_percentile_band
@@ -34,9 +36,12 @@ from simswarm.report.sample import (
 )
 from simswarm.runner.results.journal import Row
 from simswarm.scenario.assumptions import format_assumption_lines
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.scenario.text.settings import find_equivalent_path
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -58,7 +63,8 @@ class Table:
 
     The columns are those of `runs.csv`, and `NAME.censored`:
 
-    - each path of the grid: numbers if all its values are numbers, otherwise strings;
+    - each path of the grid: numbers if its values are all numbers, all durations (in seconds) or
+      all percentages (5 for `5%`), otherwise strings;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
     - `not_passed`: the expectations and invariants that a run didn't pass, joined by semicolons;
     - each measure `NAME`, durations in seconds: `inf` if only a lower bound is known, even in a
@@ -157,7 +163,7 @@ class Table:
         if name in self.measures:
             return np.where(self._build_column(f"{name}.censored"), inf, _to_float_array(values))
         if name in self.grid:
-            return _parse_column(values)
+            return self._build_grid_column(name)
         if measure in self.measures and ending == "censored":
             return np.array([row.get(f"{measure}.waited") is not None for row in self._rows], bool)
         if measure in self.measures and ending == "partial":
@@ -167,6 +173,33 @@ class Table:
         if name in ("cell", "seed", "events") and None not in values:
             return _parse_column(values)
         return _to_float_array(values)
+
+    def _build_grid_column(self, path: str) -> NDArray[Any]:
+        texts = [str(row[path]) for row in self._rows]
+        column = _parse_column(texts)
+        if column.dtype.kind != "U":
+            return column
+        with suppress(ValueError):
+            if all(text.endswith("%") or text == "0" for text in texts):
+                return np.array([float(text.removesuffix("%")) for text in texts])
+            seconds = [0 if text == "0" else parse_duration(text) / SECOND for text in texts]
+            # `512m` may also be an amount of memory, so the setting has to decide.
+            if not all(text.endswith("m") or text == "0" for text in texts) or (
+                self._accepts(path, f"{seconds[0]:f}s") and not self._accepts(path, "512MB")
+            ):
+                return np.array(seconds)
+        return column
+
+    def _accepts(self, path: str, value: str) -> bool:
+        """Return True if the first run's scenario is valid with another value for a grid path."""
+        if self._scenario is None:
+            return False
+        values = {name: str(self._rows[0][name]) for name in self.grid} | {path: value}
+        try:
+            load_cell_scenario(format_locked_scenario(self._scenario), Cell(tuple(values.items())))
+        except ScenarioError:
+            return False
+        return True
 
     def by(self, path: str) -> dict[Any, Table]:
         """Group the runs by the values of a column.

@@ -136,7 +136,7 @@ class Journal:
             raise FailedPrecondition(f"{self.path} is damaged ({error})") from None
         if not lines or lines[0] != parameters:
             raise FailedPrecondition(
-                f"{self.path.parent} contains runs of another scenario, grid or version: "
+                f"{self.path.parent} contains runs of another scenario, grid, measure or version: "
                 "choose another directory with --out"
             )
         return lines[1:]

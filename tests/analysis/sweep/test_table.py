@@ -39,6 +39,43 @@ def table_of(cells):
     return Table("made-up", ("loss",), ("up",), rows, None)
 
 
+def test_an_interval_contains_a_negative_quantile():
+    assert table_of({"1%": [-2.0, -1.0]}).interval("up") == (-inf, inf)
+
+
+def test_pandas_gets_one_row_per_run():
+    pandas = pytest.importorskip("pandas")
+    table = table_of({"10%": [1.0, "never"], "5%": ["partial"]})
+    frame = pandas.DataFrame(table)
+    assert tuple(frame.columns) == table.columns
+    assert frame["loss"].tolist() == [10, 10, 5]
+    np.testing.assert_array_equal(frame["up"], [1, inf, np.nan])
+    kinds = [frame[name].dtype.kind for name in ("seed", "up", "up.waited", "up.censored")]
+    assert kinds == ["i", "f", "f", "b"]
+    assert "up" in table
+
+
+@pytest.mark.parametrize(
+    ("path", "values", "column"),
+    [
+        ("cluster.network.loss", ["10%", "0.5%"], [10, 0.5]),
+        ("events.crash.at", ["1m30s", "500ms"], [90, 0.5]),
+        ("events.crash.at", ["10m", "2m"], [600, 120]),
+        ("stack.services.web.deploy.resources.limits.memory", ["256m", "64m"], ["256m", "64m"]),
+        ("stack.services.web.environment.HEAP", ["256m", "64m"], ["256m", "64m"]),
+        ("expect.0.availability.min", ["2", "50%"], ["2", "50%"]),
+    ],
+)
+def test_durations_and_percentages_of_a_grid_are_numbers(path, values, column):
+    stack = {"services": {"web": {"image": "nginx"}}}
+    events = [{"id": "crash", "at": "1s", "crash": "leader"}]
+    scenario = simswarm.load_scenario({"simswarm": 1, "stack": stack, "events": events})
+    rows = [{path: value, "verdict": "pass"} for value in values]
+    table = Table("made-up", (path,), (), rows, scenario)
+    assert table[path].tolist() == list(table.by(path)) == column
+    assert f"{path}={values[1]}: 1 pass" in repr(table[table[path] == column[1]])
+
+
 def test_censored_runs_are_infinite_and_count_in_quantiles():
     table = table_of({"1%": [1.0, 2.0, "never", "never"]})
     assert table["up"].tolist() == [1, 2, inf, inf]
