@@ -39,7 +39,7 @@ def call_measure(packed: PackedFunction, run: Run, where: str) -> float | None:
         ) from None
     if value is None:
         return None
-    if isinstance(value, Real | Decimal | np.bool_) and not isinstance(value, np.timedelta64):
+    if isinstance(value, Real | Decimal | np.bool_):
         number = float(value)
         if not isinf(number):  # In a table, `inf` stands for a censored time.
             return None if isnan(number) else number
