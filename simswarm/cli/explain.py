@@ -10,6 +10,7 @@ from simswarm.cli.bundles import BUNDLE, count_requests, open_bundle, translate_
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.run import parse_time_option
 from simswarm.cli.state import print_result, print_text, put
+from simswarm.cli.strategy import STRATEGY, load_bundle_scenario
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -41,6 +42,7 @@ def explain(
             help="Explain the task's state at this time, such as 41s. Default: the end of the run.",
         ),
     ] = None,
+    strategy: STRATEGY = None,
 ) -> None:
     """Explain the path of a task, or the route of a request.
 
@@ -54,10 +56,9 @@ def explain(
         simswarm explain last request 110
     """
     from simswarm.analysis.explain import explain_task
-    from simswarm.scenario.loading.load import load_locked
 
     if what == "request":
-        _explain_request(bundle, name)
+        _explain_request(bundle, name, strategy)
         return
     if what != "task":
         raise InvalidUsage(
@@ -74,7 +75,7 @@ def explain(
             records = opened.trace()
         _explain_recorded_task((record for record in records if record.t_ns <= moment), name)
         return
-    explanation = explain_task(load_locked(opened.lock), name, moment)
+    explanation = explain_task(load_bundle_scenario(opened, strategy), name, moment)
     print_result(_encode_explanation(explanation), lambda: _print_explanation(explanation))
 
 
@@ -94,10 +95,9 @@ def _explain_recorded_task(records: Iterable[TraceRecord], name: str) -> None:
     print_result(result, lambda: print_text(summarize_task(path), *format_task_path(path)))
 
 
-def _explain_request(bundle: str, number: str) -> None:
+def _explain_request(bundle: str, number: str, strategy: str | None) -> None:
     from simswarm.analysis.explain import trace_request
     from simswarm.report.request import explain_request
-    from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     sent = count_requests(opened)
@@ -110,7 +110,7 @@ def _explain_request(bundle: str, number: str) -> None:
             lines = explain_request(opened.trace(), int(number))
     else:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)
-        scenario = load_locked(opened.lock)
+        scenario = load_bundle_scenario(opened, strategy)
         lines = explain_request(trace_request(scenario, int(number), end), int(number), scenario)
     if lines is None:
         reason = "the request succeeded in a live run, wasn't measured, or was in flight at the end"
@@ -173,10 +173,11 @@ def _format_table(decision: Decision) -> list[str]:
     """Format a scheduling decision as a table with one line per node.
 
     Each line has the filter results up to the first failed filter, followed by the ranking
-    criteria.
+    criteria of `spread`. Other strategies don't see failures.
     """
     head = ["node", *decision.filters, *decision.preferences]
-    head += ["failures", "tasks of this service", "all tasks", ""]
+    first_rank = 0 if decision.strategy.is_spread else 1
+    head += ["failures", "tasks of this service", "all tasks", ""][first_rank:]
     rows = [head]
     for candidate in decision.candidates:
         results = ["yes" if passed else "NO" for passed in candidate.passed]
@@ -189,7 +190,7 @@ def _format_table(decision: Decision) -> list[str]:
                 candidate.node,
                 *results,
                 *candidate.preference_values,
-                *ranks,
+                *ranks[first_rank:],
                 "<- here" if candidate.chosen else "",
             ]
         )
@@ -233,6 +234,7 @@ def _encode_explanation(explanation: Explanation) -> dict[str, Any]:
         result["decided"] = {
             "at": explanation.decided / 1e9,
             "preassigned": decision.preassigned,
+            "strategy": decision.strategy.name,
             "reason": decision.reason,
             "nodes": [
                 {

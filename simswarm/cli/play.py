@@ -24,6 +24,7 @@ from simswarm.cli.exits import (
 from simswarm.cli.serve import SEED
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_status, put, state, warn
+from simswarm.cli.strategy import STRATEGY
 from simswarm.cli.view import has_display
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ def play(
     files: FILES = None,
     lesson: LESSON = None,
     seed: SEED = None,
+    strategy: STRATEGY = None,
     port: PORT = None,
 ) -> None:
     """Type docker commands into a simulated cluster, crash nodes, and rewind.
@@ -105,7 +107,7 @@ def play(
     if terminal:
         refuse_options("--terminal serves no page", {"--port": port})
     opening_lesson = None if lesson is None else load_lesson(lesson)
-    scenario = _load_scenario(file, nodes, seed)
+    scenario = _load_scenario(file, nodes, seed, strategy)
     is_script = terminal and not sys.stdin.isatty()
     course_files = None if files is None else copy_directory(files)
     playground = Playground(scenario, speed=0 if is_script else 1, files=course_files)
@@ -116,16 +118,22 @@ def play(
             asyncio.run(_serve_page(playground, opening_lesson, port or 0))
 
 
-def _load_scenario(file: str | None, nodes: str | None, seed: int | None) -> Scenario:
+def _load_scenario(
+    file: str | None, nodes: str | None, seed: int | None, option: str | None
+) -> Scenario:
     from simswarm.files.problems import ScenarioErrors
+    from simswarm.files.strategy_file import load_strategy
     from simswarm.play.playground import DEFAULT_NODES, load_start_scenario
     from simswarm.swarm.base.time import SECOND
 
     if file is not None:
         refuse_options("FILE describes the machines", {"--nodes": nodes})
     names = DEFAULT_NODES if nodes is None else _parse_nodes(nodes)
+    strategy = None if option is None else load_strategy(option)
     try:
-        scenario = load_start_scenario(file, names, {} if seed is None else {"seed": seed})
+        scenario = load_start_scenario(
+            file, names, {} if seed is None else {"seed": seed}, strategy
+        )
     except ScenarioErrors as errors:
         if nodes is None:
             raise

@@ -10,6 +10,7 @@ from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
 from simswarm.cli.run import get_exit_code, parse_time_option, run_with_progress
 from simswarm.cli.state import print_detail, print_json, print_status, put, state, warn
+from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_function_differs
 
 if TYPE_CHECKING:
     from simswarm.report.story import Line
@@ -34,6 +35,7 @@ def replay(
             "--verify", help="Check that the replay reproduces the bundle's trace and result."
         ),
     ] = False,
+    strategy: STRATEGY = None,
 ) -> None:
     """Reproduce a saved run from its bundle.
 
@@ -42,7 +44,6 @@ def replay(
         simswarm replay last --verify
     """
     from simswarm.cli import show
-    from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     _warn_if_other_version(opened)
@@ -55,12 +56,12 @@ def replay(
         warn("warning: a real run can't be repeated; this simulates its scenario")
     if to is not None:
         stop = parse_time_option(to, "--to")
-        _print_swarm_state_at(load_locked(opened.lock), stop)
+        _print_swarm_state_at(load_bundle_scenario(opened, strategy), stop)
         _note_if_past_end(opened, stop)
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
     finished_run = run_with_progress(
-        load_locked(opened.lock),
+        load_bundle_scenario(opened, strategy, compares=False),
         None,
         None,
         was_interrupted=was_interrupted,
@@ -69,6 +70,7 @@ def replay(
     )
     if verify:
         raise typer.Exit(_compare_with_bundle(opened, finished_run))
+    warn_if_function_differs(opened, finished_run.scenario, finished_run.digest)
     if (stored := opened.result.get("verdict")) != finished_run.verdict:
         warn(f"warning: the bundle's verdict is {stored!r}; --verify lists the differences")
     _print_report(finished_run)

@@ -161,6 +161,8 @@ def run(
         print_detail(f"NOT DETERMINISTIC: step {difference.step}")
         print_detail(f"  here       {difference.mine}", wrap=False)
         print_detail(f"  elsewhere  {difference.other}", wrap=False)
+        if scenario.cluster.strategy.is_custom:
+            print_detail("  a strategy must keep no state, and use only task.random for randomness")
         raise typer.Exit(NOT_DETERMINISTIC)
     raise typer.Exit(get_exit_code(finished_run))
 

@@ -54,6 +54,8 @@ def print_header(scenario: Scenario, seed: int, *, predict: bool = False) -> Non
     if custom and scenario.hunt is None:
         network += f" with custom {', '.join(custom)}"
     parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
+    if not cluster.strategy.is_spread:
+        parts.append(f"strategy {cluster.strategy.name}")
     if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):
         parts.append(f"with {mutant} planted")
     print_detail(" · ".join(parts), style="bold")

@@ -13,6 +13,7 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, handle_errors
 from simswarm.cli.state import print_json, print_status, put, state
+from simswarm.cli.strategy import STRATEGY, load_bundle_scenario
 from simswarm.files.userfiles import check_writable, open_file, protecting_inputs
 from simswarm.swarm.base.words import plural
 
@@ -36,6 +37,7 @@ def shrink(
     out: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Write the minimal scenario to this file.")
     ] = None,
+    strategy: STRATEGY = None,
 ) -> None:
     """Reduce a failed run to a minimal scenario that still fails.
 
@@ -56,7 +58,6 @@ def shrink(
     )
     from simswarm.cli.show import format_run_command
     from simswarm.runner.results.journal import compute_short_id
-    from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     if out is not None:
@@ -64,7 +65,7 @@ def shrink(
         _refuse_overwriting_user_file(out, opened)
     # Bundles of different scenarios may have the same name, as those of two sweeps do.
     path = out or SHRUNK / f"{opened.path.stem}-{compute_short_id({'scenario': opened.lock})}.yaml"
-    scenario = load_locked(opened.lock)
+    scenario = load_bundle_scenario(opened, strategy)
     shrink_run = _shrink_swarm_run if scenario.hunt is None else _shrink_raft_run
     try:
         with track_shrinking_progress(path) as save:

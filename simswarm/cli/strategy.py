@@ -6,7 +6,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import warn
+
 if TYPE_CHECKING:
+    from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
 STRATEGY = Annotated[
@@ -22,4 +26,54 @@ def apply_strategy_option(scenario: Scenario, option: str | None) -> Scenario:
     """Return the scenario with the function that `--strategy` names, if the option is given."""
     from simswarm.files.strategy_file import load_strategy
 
-    return scenario if option is None else scenario.with_strategy(load_strategy(option))
+    if option is None:
+        return scenario
+    if scenario.hunt is not None:
+        raise InvalidUsage("a Raft hunt has no tasks to place; leave out --strategy")
+    return scenario.with_strategy(load_strategy(option))
+
+
+def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool = True) -> Scenario:
+    """Return the scenario that repeats a bundle's run, with the function that `--strategy` names.
+
+    Args:
+        bundle: The saved run.
+        option: The value of `--strategy`.
+        compares: Repeat the run, to warn if the function has been edited since.
+
+    Raises:
+        InvalidUsage: The run used another strategy.
+        StrategyError: The run used a function, and the option is missing.
+    """
+    from simswarm import api
+    from simswarm.files.strategy_file import load_strategy
+    from simswarm.runner.runner import require_strategy_function
+    from simswarm.scenario.loading.load import load_locked
+    from simswarm.swarm.base.values import replace
+    from simswarm.swarm.model.strategies import get_function_name
+
+    scenario = load_locked(bundle.lock)
+    used = scenario.cluster.strategy
+    if option is None:
+        require_strategy_function(scenario)
+        return scenario
+    if not used.is_custom:
+        raise InvalidUsage(f"this run used the built-in strategy {used.name}; leave out --strategy")
+    given = load_strategy(option)
+    # A run from Python knows a lambda or a closure only by its own name, not by its variable's.
+    if used.name not in (given.name, get_function_name(given.function)):
+        raise InvalidUsage(
+            f"--strategy {option}: this run used the function {used.name}; "
+            "to try another one, use `simswarm run`"
+        )
+    scenario = scenario.with_strategy(replace(given, name=used.name))
+    if compares and not bundle.result.get("interrupted"):
+        warn_if_function_differs(bundle, scenario, api.run(scenario).digest)
+    return scenario
+
+
+def warn_if_function_differs(bundle: Bundle, scenario: Scenario, digest: str) -> None:
+    """Warn if a user's function has led to another digest than that of the simulated, saved run."""
+    strategy = scenario.cluster.strategy
+    if strategy.is_custom and "live" not in bundle.result and digest != bundle.result.get("digest"):
+        warn(f"warning: this is not the saved run: has {strategy.name} changed, or is it impure?")

@@ -125,7 +125,7 @@ def validate(
     from simswarm.cli.show import print_file_warnings
     from simswarm.live.validate.procedure import UnsuitableRuns
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
-    from simswarm.runner.runner import require_supported_scenario
+    from simswarm.runner.runner import require_spread, require_supported_scenario
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
@@ -134,6 +134,7 @@ def validate(
     _refuse_unused_options(real_options, wanted, bundles, calibrate)
     settings = build_overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), settings, runnable=True)
+    require_spread(scenario, "validate")
     require_supported_scenario(scenario)
     print_file_warnings(scenario.origin.file_warnings)
     validator = _create_validator(scenario, out or DEFAULT_FOLDER)

@@ -22,6 +22,7 @@ from simswarm.cli.run import (
     run_with_progress,
 )
 from simswarm.cli.state import print_result, print_status, put
+from simswarm.cli.strategy import STRATEGY, apply_strategy_option, load_bundle_scenario
 from simswarm.files.userfiles import check_outputs, is_protected_input_file
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ def view(
     between: BETWEEN = None,
     seed: SEED = None,
     set: SET = None,
+    strategy: STRATEGY = None,
 ) -> None:
     """Show a run as an interactive, self-contained HTML page.
 
@@ -96,14 +98,15 @@ def view(
         raise InvalidUsage("--seed and --set apply only to a scenario, not to a saved bundle")
     if out is not None and (out.is_dir() or out.suffix in (".swrun", ".yaml", ".yml")):
         raise InvalidUsage(f"--out {out}: expected a file name for the page, such as run.html")
-    bundles = _open_runs(names, seed, set, out)
+    bundles = _open_runs(names, seed, set, strategy, out)
     raft = raft or any("hunt" in bundle.result for bundle in bundles)
     if raft and (other is not None or predict):
         raise InvalidUsage("the Raft view shows a single run, and doesn't support --predict")
     if window is not None and not raft:
         raise InvalidUsage("--between selects Raft steps: add --raft, or use --at")
     recordings = [
-        _read_with_full_trace(bundle) if raft else _read_recording(bundle) for bundle in bundles
+        _read_with_full_trace(bundle, strategy) if raft else _read_recording(bundle)
+        for bundle in bundles
     ]
     try:
         with translate_bundle_errors(*bundles):
@@ -141,7 +144,11 @@ def _is_bundle(name: str) -> bool:
 
 
 def _open_runs(
-    names: list[str], seed: int | None, set: list[str] | None, out: Path | None
+    names: list[str],
+    seed: int | None,
+    set: list[str] | None,
+    strategy: str | None,
+    out: Path | None,
 ) -> list[Bundle]:
     """Return a run for each input, by opening bundles and simulating scenarios.
 
@@ -158,20 +165,25 @@ def _open_runs(
     }
     check_outputs({"--out": out})
     for name, scenario in scenarios.items():
-        bundles[name] = _run_scenario(name, scenario, seed, set)
+        bundles[name] = _run_scenario(name, scenario, seed, set, strategy)
     return [bundles[name] for name in names]
 
 
-def _run_scenario(name: str, scenario: Scenario, seed: int | None, set: list[str] | None) -> Bundle:
+def _run_scenario(
+    name: str, scenario: Scenario, seed: int | None, set: list[str] | None, strategy: str | None
+) -> Bundle:
     """Run a scenario, and return its bundle."""
     from simswarm.cli.show import format_run_command
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, format_bundle_name
 
+    scenario = apply_strategy_option(scenario, strategy)
     finished_run = run_with_progress(scenario, seed, None, with_header=False)
     if finished_run.recorded_digest is not None and finished_run._misses_recorded_digest:
         print_status(f"warning: {finished_run.recorded_digest.message}", style="yellow")
     finished_run.command = format_run_command(
-        *build_rerun_arguments(name, set), "--seed", finished_run.seed
+        *build_rerun_arguments(name, set, others={"--strategy": strategy}),
+        "--seed",
+        finished_run.seed,
     )
     path = DEFAULT_FOLDER / format_bundle_name(
         scenario.name, finished_run.seed, finished_run.digest
@@ -197,7 +209,7 @@ def _read_recording(bundle: Bundle) -> Recording:
         return Recording(scenario.with_origin(origin), result, bundle.trace(), bundle.command)
 
 
-def _read_with_full_trace(bundle: Bundle) -> Recording:
+def _read_with_full_trace(bundle: Bundle, strategy: str | None) -> Recording:
     """Read a bundle, and rerun its scenario if the trace doesn't include the Raft steps.
 
     Raises:
@@ -210,8 +222,9 @@ def _read_with_full_trace(bundle: Bundle) -> Recording:
     recording = _read_recording(bundle)
     if recording.has_raft_steps:
         return recording
+    used = load_bundle_scenario(bundle, strategy).cluster.strategy
     print_status("repeating the run to record every message")
-    fully_traced = recording.scenario.model_copy(update={"x_trace": "full"})
+    fully_traced = recording.scenario.with_strategy(used).model_copy(update={"x_trace": "full"})
     again = run_with_progress(fully_traced, None, None, with_header=False)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")

@@ -10,6 +10,7 @@ from pathlib import Path
 from types import ModuleType
 
 from simswarm.files.problems import did_you_mean
+from simswarm.files.userfiles import open_file
 from simswarm.swarm.base.errors import StrategyError
 from simswarm.swarm.model.strategies import BUILT_IN, Strategy
 
@@ -31,7 +32,8 @@ def load_strategy(source: str) -> Strategy:
         raise StrategyError(f"{option}: expected FILE:FUNCTION, such as mine.py:tightest_fit")
     path = Path(file).absolute()
     try:
-        text = path.read_bytes()
+        with open_file(path) as opened:
+            text = opened.read()
     except OSError as error:
         raise StrategyError(f"{option}: can't read {file}: {error.strerror}") from None
     if str(path.parent) not in sys.path:

@@ -14,17 +14,21 @@ import os
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import redirect_stdout
+from functools import partial
 
 import msgspec
 
+from simswarm.files.strategy_file import load_strategy
 from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.interpreter import python_command
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked
-from simswarm.swarm.base.errors import SimswarmError
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.errors import SimswarmError, StrategyError
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.strategies import EligibleNode, PendingTask, Strategy
 from simswarm.worlds.sim.digest import (
     INTERVAL,
     Checkpoint,
@@ -52,26 +56,27 @@ def verify_determinism(run: Run, lock: str) -> Difference | None:
     Returns:
         The first difference, or None if the runs are identical.
     """
-    other = run_in_subprocess({"lock": lock})
+    request = {"lock": lock, "strategy": run.scenario.cluster.strategy.source}
+    other = run_in_subprocess(request)
     if other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]:
         return None
     if other["digest"] == run.digest:
         text = "the two runs have the same execution digest, but different traces"
         return Difference(0, text, text)
     return _find_first_different_step(
-        run, lock, [(number, bytes.fromhex(text)) for number, text in other["checkpoints"]]
+        run, request, [(number, bytes.fromhex(text)) for number, text in other["checkpoints"]]
     )
 
 
 def _find_first_different_step(
-    run: Run, lock: str, checkpoints: Sequence[Checkpoint]
+    run: Run, request: Json, checkpoints: Sequence[Checkpoint]
 ) -> Difference:
     """Repeat both runs, recording the steps after their last equal checkpoint."""
     window = find_divergence_interval(run._checkpoints, checkpoints)
     if window is None:
         last = min(len(run._checkpoints), len(checkpoints)) * INTERVAL
         window = (last + 1, last + 10 * INTERVAL)
-    request = {"lock": lock, "window": window}
+    request = {**request, "window": window}
     mine, other = (
         msgspec.convert(run(request)["records"], list[StepRecord])
         for run in (handle_request, run_in_subprocess)
@@ -96,13 +101,14 @@ def run_in_subprocess(request: Json, hash_seed: int | None = None) -> Json:
     """Call `handle_request` in a subprocess, by default with a different PYTHONHASHSEED.
 
     Raises:
-        SimswarmError: The subprocess failed.
+        StrategyError: The user's strategy failed in the subprocess.
+        SimswarmError: The subprocess failed for another reason.
     """
     if hash_seed is None:
         hash_seed = 1 if os.environ.get("PYTHONHASHSEED") != "1" else 2
     process = subprocess.run(
         python_command("-m", "simswarm.hunt.determinism"),
-        input=json.dumps(request).encode(),
+        input=json.dumps({**request, "asks_twice": True}).encode(),
         env={**os.environ, "PYTHONHASHSEED": str(hash_seed)},
         capture_output=True,
         check=False,
@@ -111,6 +117,8 @@ def run_in_subprocess(request: Json, hash_seed: int | None = None) -> Json:
         text = process.stderr.decode(errors="replace").strip()
         raise SimswarmError(f"the rerun subprocess failed: {text.splitlines()[-1] if text else ''}")
     response: Json = json.loads(process.stdout)
+    if "strategy_error" in response:
+        raise StrategyError(f"in the second process, {response['strategy_error']}")
     return response
 
 
@@ -118,10 +126,15 @@ def handle_request(request: Json) -> Json:
     """Run the self-contained scenario in `request["lock"]`, and return data for comparing runs.
 
     The response has the run's digests and checkpoints, and the steps in the range
-    `request["window"]`.
+    `request["window"]`. `request["strategy"]` is the value of `--strategy`, if any.
     """
     window = tuple(request["window"]) if request.get("window") else None
     scenario = load_locked(request["lock"])
+    if source := request.get("strategy"):
+        strategy = load_strategy(source)
+        if request.get("asks_twice"):
+            strategy = replace(strategy, function=partial(_ask_twice, strategy))
+        scenario = scenario.with_strategy(strategy)
     run: Run
     if scenario.hunt is None:
         with plant_scenario_bug(scenario):
@@ -142,5 +155,22 @@ def handle_request(request: Json) -> Json:
     }
 
 
+def _ask_twice(
+    strategy: Strategy, task: PendingTask, nodes: Sequence[EligibleNode]
+) -> EligibleNode:
+    """Return a strategy's second answer, so that one that keeps state changes the run."""
+    strategy.choose(task, list(nodes))
+    return strategy.choose(task, nodes)
+
+
+def _answer_parent_process() -> None:
+    try:
+        with redirect_stdout(sys.stderr):  # A user's strategy may print.
+            response = handle_request(json.load(sys.stdin))
+    except StrategyError as error:
+        response = {"strategy_error": error.message}
+    json.dump(response, sys.stdout)
+
+
 if __name__ == "__main__":
-    json.dump(handle_request(json.load(sys.stdin)), sys.stdout)
+    _answer_parent_process()

@@ -19,6 +19,7 @@ from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.session import MANUAL, TURN_SECONDS, Session, load_served_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
+from simswarm.swarm.model.strategies import Strategy
 
 DEFAULT_NODES = ("node1", "node2", "node3")
 MAX_NODES = 20
@@ -71,6 +72,7 @@ def load_start_scenario(
     file: str | None = None,
     nodes: Sequence[str] = DEFAULT_NODES,
     settings: Mapping[str, Any] | None = None,
+    strategy: Strategy | None = None,
 ) -> Scenario:
     """Load the scenario from which a playground starts.
 
@@ -79,6 +81,7 @@ def load_start_scenario(
             scenario's end. By default, it starts at time 0 with machines that are in no swarm.
         nodes: The names of the machines, if there is no file.
         settings: Overrides in the syntax of `--set`, such as `{"seed": 7}`.
+        strategy: The placement strategy, instead of the scenario's.
 
     Raises:
         ScenarioError: The scenario is invalid, is too long, or has too many nodes.
@@ -86,7 +89,7 @@ def load_start_scenario(
     defaults: dict[str, Any] = {"cluster.gossip": True, "cluster.requests": True}
     if file is None:
         defaults |= {"cluster.formed": False, "cluster.names": list(nodes), "until": "0s"}
-    scenario = load_served_scenario(file, defaults | dict(settings or {}))
+    scenario = load_served_scenario(file, defaults | dict(settings or {}), strategy)
     count = len(scenario.cluster.machines)
     if count > MAX_NODES:
         raise ScenarioError(f"the playground runs at most {MAX_NODES} nodes, found {count:,}")

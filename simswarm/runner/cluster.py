@@ -661,6 +661,11 @@ class Cluster:
         return (*self._runner.scenario.origin.input_files, *self._files.paths)
 
     @property
+    def strategy(self) -> StrategyFunction | None:
+        """The user's function that places the tasks, or None for a built-in strategy."""
+        return self._runner.scenario.cluster.strategy.function
+
+    @property
     def file_warnings(self) -> tuple[str, ...]:
         """Warnings about private files that the stack and the commands have read so far."""
         return tuple({**self._runner.scenario.origin.file_warnings, **self._files.warnings})

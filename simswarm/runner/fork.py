@@ -73,6 +73,7 @@ def fork_scenario(
         expectation._origin = expected._origin
     unused = scenario.origin.unused_variables.keys() - find_used_variables((), changed.events)
     recorded = {"x_digest": scenario.x_digest, "x_model_version": scenario.x_model_version}
+    changed = changed.with_strategy(scenario.cluster.strategy)
     return exclude_unused_variables(changed, unused).model_copy(update=recorded)
 
 

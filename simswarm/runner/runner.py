@@ -155,12 +155,27 @@ def require_supported_scenario(scenario: Scenario, planted: str | None = None) -
         raise ScenarioError(
             f"{name} has a planted bug (x-mutant), which isn't supported here; use {commands}"
         )
+    require_strategy_function(scenario)
+
+
+def require_strategy_function(scenario: Scenario) -> None:
+    """Raise `StrategyError` if a scenario names a function that the user hasn't passed."""
     strategy = scenario.cluster.strategy
     if strategy.is_custom and strategy.function is None:
         function = strategy.name if strategy.name.isidentifier() else "FUNCTION"
         raise StrategyError(
             f"this run needs the placement function {strategy.name}, but scenarios and bundles "
             f"contain no code; pass it with --strategy FILE:{function} (in Python: strategy=)"
+        )
+
+
+def require_spread(scenario: Scenario, command: str) -> None:
+    """Raise `ScenarioError` unless a scenario has the only strategy that Docker has."""
+    strategy = scenario.cluster.strategy
+    if not strategy.is_spread:
+        raise ScenarioError(
+            f"{scenario.file or scenario.name}: {command} predicts Docker's own swarm, which has "
+            f"only the strategy spread, not {strategy.name}; remove cluster.strategy"
         )
 
 
@@ -273,6 +288,8 @@ class ScenarioRunner:
         self._next_view: Instant | None = 0 if views else None
         self._view_period = VIEW_PERIOD
         self._refused = ""
+        self._strategy_error: StrategyError | None = None
+        """The error that has left the leader in the middle of a step, so the run can't continue."""
         self._unsettled_gossip: str | None = None
         self.begin_failure = ""
         """With `begin: converged`, the reason why the scenario never began; else empty."""
@@ -424,7 +441,13 @@ class ScenarioRunner:
 
     def _run_world_until(self, time: Instant) -> None:
         self._share_objects_if_large()
-        self.world.run(self.world.origin + time)
+        if self._strategy_error is not None:
+            raise self._strategy_error
+        try:
+            self.world.run(self.world.origin + time)
+        except StrategyError as error:
+            self._strategy_error = error
+            raise
         if self._refused:
             raise ScenarioError(f"the stack was refused: {self._refused}")
 

@@ -33,6 +33,7 @@ from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.strategies import Strategy
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
 from simswarm.worlds.sim.traffic.requests import Outcome
@@ -59,7 +60,9 @@ BACKLOG_LIMIT = 10_000
 """The number of stream items buffered for a slow client. Later items may be lost, as in dockerd."""
 
 
-def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scenario:
+def load_served_scenario(
+    file: str | None, settings: Mapping[str, Any], strategy: Strategy | None = None
+) -> Scenario:
     """Load the scenario to serve. It pins digests by default, because a `push` may be injected.
 
     Raises:
@@ -67,6 +70,7 @@ def load_served_scenario(file: str | None, settings: Mapping[str, Any]) -> Scena
     """
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_interactive_scenario(source, settings)
+    scenario = scenario.with_strategy(strategy or scenario.cluster.strategy)
     require_supported_scenario(scenario)
     if scenario.cluster.digests is not None:
         return scenario

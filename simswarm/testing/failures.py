@@ -28,6 +28,7 @@ from warnings import catch_warnings
 
 from simswarm.swarm.base.errors import PrivateFileWarning, SimswarmError
 from simswarm.swarm.base.printable import printable
+from simswarm.swarm.model.strategies import StrategyFunction, get_function_name
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
@@ -43,6 +44,10 @@ class Source(Protocol):
     @property
     def file_warnings(self) -> Sequence[str]:
         """The warnings about private files that the run has read."""
+
+    @property
+    def strategy(self) -> StrategyFunction | None:
+        """The user's function that places the tasks, or None for a built-in strategy."""
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return a scenario that reproduces the run, with paths relative to `folder`."""
@@ -169,6 +174,8 @@ class SavedRun(NamedTuple):
     remark: str = ""
     warnings: Sequence[str] = ()
     """The warnings to show, such as those about private files included in the saved files."""
+    options: str = ""
+    """The options that a replay needs, with a leading space."""
 
     def lines(self) -> list[str]:
         """Return the lines of the failure report that list the saved files and replay commands."""
@@ -177,9 +184,8 @@ class SavedRun(NamedTuple):
             f"again                {self.again}",
         ]
         if self.bundle is not None:
-            lines.append(
-                f"look                 simswarm replay {make_relative_to_cwd(self.bundle)}"
-            )
+            bundle = make_relative_to_cwd(self.bundle)
+            lines.append(f"look                 simswarm replay {bundle}{self.options}")
         if self.remark:
             lines.append(f"note                 {self.remark}")
         return lines + [f"warning              {printable(warning)}" for warning in self.warnings]
@@ -201,7 +207,13 @@ def save_run(source: Source, folder: Path, test: str, command: str, *, by_check:
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
     write_file(scenario, text)
-    saved = _replay_and_save(scenario, folder / f"{name}.swrun", command, by_check=by_check)
+    strategy = source.strategy
+    saved = _replay_and_save(
+        scenario, folder / f"{name}.swrun", command, strategy, by_check=by_check
+    )
+    if strategy is not None:  # Only the test itself has the function.
+        options = f" --strategy FILE:{get_function_name(strategy)}"
+        saved = saved._replace(again=command, options=options)
     return saved._replace(warnings=source.file_warnings)
 
 
@@ -214,12 +226,14 @@ def save_bundle(finished_run: Run, path: Path) -> Path:
         return finished_run.save(path)
 
 
-def _replay_and_save(scenario: Path, bundle: Path, command: str, *, by_check: bool) -> SavedRun:
+def _replay_and_save(
+    scenario: Path, bundle: Path, command: str, strategy: StrategyFunction | None, *, by_check: bool
+) -> SavedRun:
     from simswarm.api import run
 
     again = f"simswarm run {shlex.quote(make_relative_to_cwd(scenario))}"
     try:
-        finished_run = run(scenario, shares_objects=False)
+        finished_run = run(scenario, strategy=strategy, shares_objects=False)
         save_bundle(finished_run, bundle)
     except SimswarmError as error:
         return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")

@@ -40,6 +40,7 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.model.objects import TaskState
 from simswarm.swarm.model.specs import Replicated
+from simswarm.swarm.model.strategies import StrategyFunction
 from simswarm.testing.cluster import ClusterUnderTest
 from simswarm.testing.failures import CheckFailed, save_if_test_fails
 from simswarm.testing.workload import IMAGES, build_restore_command
@@ -457,6 +458,11 @@ class SwarmMachine(RuleBasedStateMachine):
     def file_warnings(self) -> tuple[str, ...]:
         """The warnings about private files that the swarm has read."""
         return self.swarm.file_warnings
+
+    @property
+    def strategy(self) -> StrategyFunction | None:
+        """The user's function that places the tasks, or None for a built-in strategy."""
+        return self.swarm.strategy
 
     def scenario_text(self, name: str = "falsifying", folder: Path | None = None) -> str:
         """Return the YAML source of a scenario that reproduces the steps so far.

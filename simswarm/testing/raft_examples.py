@@ -46,6 +46,10 @@ class RaftExample:
         """Return the scenario. Parsing its text instead would slow down a test by a third."""
         return load_data(build_scenario_data(self.finding))
 
+    @property
+    def strategy(self) -> None:
+        """None, because a run of managers alone places no tasks."""
+
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the YAML source of the scenario to save when a test fails."""
         return write(replace(self.finding, name=name))

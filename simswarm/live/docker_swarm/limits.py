@@ -185,6 +185,9 @@ def _check_settings(scenario: Scenario) -> Iterator[Finding]:
                 f"the Raft setting '{name}' can't be changed in Docker's swarm",
                 "leave it out",
             )
+    if not cluster.strategy.is_spread:
+        message = f"Docker's swarm has only the strategy spread, not {cluster.strategy.name}"
+        yield "E402", ("cluster", "strategy"), message, "use --swarm simswarm"
     if cluster.log_drivers:
         yield (
             "E402",

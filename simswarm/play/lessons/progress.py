@@ -163,7 +163,10 @@ async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress
         ScenarioError: A file can't be written, or a setup command fails.
     """
     seed = playground.session.runner.scenario.seed
-    await playground.restart(load_start_scenario(nodes=lesson.nodes, settings={"seed": seed}))
+    # Like the seed, `--strategy` outlasts a session. A scenario's own settings don't.
+    strategy = playground.session.runner.scenario.cluster.strategy
+    kept = strategy if strategy.is_custom else None
+    await playground.restart(load_start_scenario(None, lesson.nodes, {"seed": seed}, kept))
     for name, content in lesson.files.items():
         try:
             playground.files.write(join(HOME, name), content.encode(errors="replace"))

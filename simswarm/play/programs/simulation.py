@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Sequence
 
 from simswarm.files.problems import did_you_mean
@@ -204,10 +205,12 @@ async def _save(invocation: Invocation, name: str) -> None:
     recording, digest = session.recording(), session.world.digest
     invocation.front_end.save_file(name, recording)
     await invocation.print(f"saved {name} {digest}")
+    source = session.runner.scenario.cluster.strategy.source
+    arguments = f"{name} --strategy {shlex.quote(source)}" if source else name
     invocation.front_end.notify(
-        f"Replay the session with `simswarm run {name}`, or continue it with "
-        f"`simswarm play {name}`. Secrets and secret variables are saved as fingerprints, but "
-        "configs and the rest of docker command lines are saved as typed."
+        f"Replay the session with `simswarm run {arguments}`, or continue it with "
+        f"`simswarm play {arguments}`. Secrets and secret variables are saved as fingerprints, "
+        "but configs and the rest of docker command lines are saved as typed."
     )
     if is_too_large(recording):
         invocation.front_end.notify(f"Warning: {name} is too large to load; save shorter sessions.")

@@ -13,6 +13,7 @@ from simswarm.swarm.model.constraints import parse_label_key
 
 def lint_ignored_settings(reading: Reading) -> Iterator[Problem]:
     """Yield a warning for each ignored spread preference, and for unused `between_zones`."""
+    cluster = reading.scenario.cluster
     for stack in reading.stacks:
         for spec in stack.services:
             path = stack.path(spec.name, "deploy", "placement", "preferences")
@@ -21,7 +22,11 @@ def lint_ignored_settings(reading: Reading) -> Iterator[Problem]:
                     message = f"Swarm ignores the preference 'spread: {descriptor}'"
                     hint = "name a label, as in node.labels.zone"
                     yield stack.document.problem("W228", message, (*path, index), hint)
-    cluster = reading.scenario.cluster
+                elif not cluster.strategy.is_spread:
+                    name = cluster.strategy.name
+                    message = f"the strategy {name} ignores the preference 'spread: {descriptor}'"
+                    hint = "only the default strategy obeys placement preferences"
+                    yield stack.document.problem("W228", message, (*path, index), hint)
     if cluster.between_zones is not None:
         zones = {label(node.spec.labels, "zone") for node in build_scheduler_nodes(cluster)}
         if len(zones - {None}) < 2:

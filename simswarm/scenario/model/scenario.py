@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import ConfigDict, Field
@@ -250,10 +251,13 @@ class Scenario(SourceLocatedModel):
         Args:
             strategy: The strategy, such as `cluster.strategy` of another scenario.
         """
-        if strategy == self.cluster.strategy:
+        own = self.cluster.strategy
+        if strategy == own:
             return self
+        is_other = (strategy.name, strategy.is_custom) != (own.name, own.is_custom)
+        origin = replace(self._origin, is_changed=self._origin.is_changed or is_other)
         cluster = self.cluster.model_copy(update={"strategy": strategy})
-        return self.model_copy(update={"cluster": cluster})
+        return self.model_copy(update={"cluster": cluster}).with_origin(origin)
 
     def event(self, id: str) -> Event | None:
         """Return the event with the given id, or None if there is no such event.

@@ -127,8 +127,8 @@ EXPLANATIONS: dict[str, str] = {
     "W226": "The image's declared `memory` exceeds the service's memory limit, or the memory of "
     "every node on which the service may run: the kernel will kill its containers.",
     "W227": "No stack or command uses this variable, so setting it has no effect. Check its name.",
-    "W228": "The setting has no effect: a spread preference must name a label, and "
-    "`between_zones` needs nodes in several zones.",
+    "W228": "The setting has no effect: a spread preference must name a label and needs the "
+    "strategy `spread`, and `between_zones` needs nodes in several zones.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "
     "networks, and a service that starts no server accepts no connections.",
     "W231": "Several services have this name on one network, so a call can reach any of them. "

@@ -198,7 +198,7 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "task subject filters message",
             "the scheduler chose the node `subject` for a task, after applying these `filters`; "
             "`message` gives the reason. The choice takes effect only if `task.state` follows. "
-            "Recorded in swarms of up to 20 nodes",
+            "With the strategy `spread`, recorded only in swarms of up to 20 nodes",
         ),
         Kind(
             "dispatcher.sent",

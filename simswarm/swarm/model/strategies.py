@@ -78,6 +78,12 @@ BUILT_IN = ("spread", *_FUNCTIONS)
 """The names of the built-in strategies."""
 
 
+def get_function_name(function: object) -> str:
+    """Return the name of a function, of the one that a `partial` wraps, or of an object's class."""
+    named = getattr(function, "func", function)
+    return getattr(named, "__name__", type(named).__name__)
+
+
 class Strategy(Value, frozen=True):
     """A built-in strategy or a user's function. Without `function`, it can be serialized."""
 
@@ -92,8 +98,7 @@ class Strategy(Value, frozen=True):
     @classmethod
     def from_function(cls, function: StrategyFunction) -> Strategy:
         """Return the strategy that calls a user's function."""
-        named = getattr(function, "func", function)  # `functools.partial` has no name.
-        return cls(getattr(named, "__name__", type(named).__name__), True, function)
+        return cls(get_function_name(function), True, function)
 
     @property
     def is_spread(self) -> bool:

@@ -49,7 +49,7 @@ from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
 from simswarm.runner.results.result import Json
-from simswarm.runner.runner import require_supported_scenario
+from simswarm.runner.runner import require_spread, require_supported_scenario
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.targets import (
     Group,
@@ -127,6 +127,7 @@ def read_audit_input(
         environment, name = cluster_scenario or reading.scenario, derive_default_name(str(files[0]))
         if isinstance(stacks, Mapping):
             name = f"{len(present)}-stacks"
+    require_spread(environment, "audit")
     require_supported_scenario(environment)
     if not reading.scenario.services:
         raise ScenarioError(f"{files[0]} has no services, so there is nothing to audit")

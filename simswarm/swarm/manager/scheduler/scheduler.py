@@ -50,7 +50,7 @@ PLACE = "place"
 FREE = "free"
 DEBOUNCE = "debounce"
 MAX_COMPARED_NODES = 20
-"""Larger swarms record no `scheduler.choice`, because each record requires checking every node."""
+"""In larger swarms, `spread` records no `scheduler.choice`, which requires checking every node."""
 
 
 class Scheduler(StagedLoop):
@@ -126,7 +126,7 @@ class Scheduler(StagedLoop):
 
     def assign(self, task: Task, info: NodeInfo) -> None:
         """Assign a task to a node in the current transaction."""
-        if self._tracker.node_count <= MAX_COMPARED_NODES:
+        if self._tracker.node_count <= MAX_COMPARED_NODES or not self._strategy.is_spread:
             decision = explain_placement(
                 self._tracker, task, info, self._out.now.mono, self._strategy
             )
