@@ -17,6 +17,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from simswarm import gossip as gossip
+    from simswarm import lab as lab
+    from simswarm import raft as raft
+    from simswarm import store as store
+    from simswarm import testing as testing
     from simswarm.analysis.audit.api import audit
     from simswarm.analysis.sweep.api import sweep
     from simswarm.analysis.sweep.table import Table
@@ -97,7 +102,7 @@ _LAZY_MODULES = {
 }
 
 
-def __getattr__(name: str) -> "Any":
+def _load_public_name(name: str) -> "Any":
     """Load a public name when it is first used."""
     from importlib import import_module
 
@@ -109,6 +114,10 @@ def __getattr__(name: str) -> "Any":
     value = getattr(import_module(module_name), name)
     globals()[name] = value
     return value
+
+
+if not TYPE_CHECKING:  # A type checker would accept every misspelt name.
+    __getattr__ = _load_public_name
 
 
 def __dir__() -> list[str]:

@@ -388,7 +388,8 @@ def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Excepti
     from simswarm.runner.results.run import Run
 
     name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
-    result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
+    # The crashed runner can't build a result, and saving needs only these keys.
+    result: Any = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
     records = runner.world.trace
     partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
     with OptionalOutput("the run's bundle"):

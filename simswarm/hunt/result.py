@@ -33,18 +33,24 @@ from simswarm.hunt.raft.run import (
 )
 from simswarm.report.viewer import Recording
 from simswarm.runner.expectations.checker import Verdict
+from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     CARD,
     MODEL_VERSION,
-    Json,
     serialize_invariant,
     serialize_leader_changes,
+    serialize_managers,
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.event_log import Cause
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
-from simswarm.runner.verdict.remark import Remark, serialize_remarks
+from simswarm.runner.verdict.remark import (
+    Remark,
+    serialize_remarks,
+    serialize_unmet_premises,
+    serialize_warnings,
+)
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
@@ -67,9 +73,8 @@ class HuntRun(Run):
         self.finding = finding
         self.outcome = outcome
         invariants = _build_invariants(outcome)
-        result = _build_result(finding, outcome, invariants, wall_seconds)
         remarks = list(_find_remarks(scenario, finding, outcome))
-        result |= serialize_remarks(remarks)
+        result = _build_result(finding, outcome, invariants, remarks, wall_seconds)
         super().__init__(
             scenario,
             finding.plan.seed,
@@ -132,8 +137,12 @@ def perform(
 
 
 def _build_result(
-    finding: Finding, outcome: Outcome, invariants: Sequence[Invariant], elapsed: float
-) -> Json:
+    finding: Finding,
+    outcome: Outcome,
+    invariants: Sequence[Invariant],
+    remarks: Sequence[Remark],
+    elapsed: float,
+) -> schema.Result:
     truth = GroundTruth()
     for record in outcome.records:
         truth.on_record(record)
@@ -166,7 +175,7 @@ def _build_result(
             "leader": leader if leader and nodes[leader]["up"] else None,
             "term": changes[-1]["term"] if changes else 0,
             "members": list(outcome.members),
-            "managers": {name: progress._asdict() for name, progress in outcome.members.items()},
+            "managers": serialize_managers(outcome.members),
             "leader_changes": changes,
         },
         "hunt": {
@@ -183,6 +192,9 @@ def _build_result(
             "events_per_second": round(outcome.steps / max(elapsed, 1e-9)),
         },
         "bundle": None,
+        "remarks": serialize_remarks(remarks),
+        "warnings": serialize_warnings(remarks),
+        "unmet_premises": serialize_unmet_premises(remarks),
     }
 
 
@@ -235,7 +247,9 @@ def _build_invariants(outcome: Outcome) -> list[Invariant]:
     return list(invariants.values())
 
 
-def _describe_nodes(names: Iterable[str], truth: GroundTruth, leader: str | None) -> Json:
+def _describe_nodes(
+    names: Iterable[str], truth: GroundTruth, leader: str | None
+) -> dict[str, schema.Node]:
     return {
         name: {
             "role": "manager",

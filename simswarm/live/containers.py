@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.runner.results.result import Json
 from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.inference import (
@@ -131,7 +130,7 @@ def resolve_local_image_name(image: str, scenario: Scenario) -> str:
     return replacements.get(find_matching_image_name(image, replacements), image)
 
 
-def describe_real_images(result: Json) -> list[str]:
+def describe_real_images(result: Mapping[str, Any]) -> list[str]:
     """Return the name, short ID and source of each of the user's images in a live run's result."""
     return [
         f"{name} is {image['id'].rpartition(':')[2][:12]} from {image['source']}"

@@ -52,7 +52,7 @@ def mask_run(run: Run) -> Run:
         invariant.violations, invariant.stopped = mask((invariant.violations, invariant.stopped))
     return replace(
         run,
-        records=records,
+        _records=records,
         result=mask(run.result) | {"trace_digest": trace_digest(records)},
         expectations=mask(run.expectations),
         remarks=mask(run.remarks),

@@ -46,7 +46,7 @@ from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.support import list_live_remarks
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, build_node_configs
 from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.results.result import Json
+from simswarm.runner.results import schema
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
@@ -284,7 +284,7 @@ class RealTimeRunner(ScenarioRunner):
             ]
         return found
 
-    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> schema.Result:
         result = super()._build_result(remarks)
         record = self._live.record
         result["live"] = {
@@ -407,7 +407,7 @@ class LiveRunner(RealTimeRunner):
         message = f"{count} invariants are not checked in live runs; -v lists them"
         return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
 
-    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> schema.Result:
         result = super()._build_result(remarks)
         unchecked = self.simulation.monitor.simulation_only_invariants
         result["live"]["unchecked_invariants"] = [invariant.name for invariant in unchecked]

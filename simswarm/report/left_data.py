@@ -11,7 +11,7 @@ Only trace records are used. `scenario/service_data.py` defines which mounts hol
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -35,19 +35,6 @@ class LeftBehindData(Value, frozen=True):
     left_on: tuple[str, ...]
     """The nodes that still have the data; empty for anonymous volumes."""
     message: str
-
-    def to_json(self) -> dict[str, Any]:
-        """Return a JSON-serializable dictionary, with the time in seconds."""
-        return {
-            "at": self.t / 1e9,
-            "service": self.service,
-            "slot": self.slot,
-            "node": self.node,
-            "volumes": list(self.volumes),
-            "folders": list(self.folders),
-            "left_on": list(self.left_on),
-            "message": self.message,
-        }
 
 
 class LeftBehindDataFinder:

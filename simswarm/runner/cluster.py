@@ -37,8 +37,8 @@ from simswarm.report.viewer import Page, Recording, build_swarm_page
 from simswarm.report.viewer.tables import render_swarm_table
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.events.client import StreamingCommand
+from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
-    Json,
     serialize_invariant,
     serialize_model_notes,
     serialize_nodes,
@@ -676,22 +676,13 @@ class Cluster:
         return self._view.truth.leader or None
 
     @property
-    def nodes(self) -> Json:
-        """The current state of each node, by node name.
-
-        Each value is a dictionary with the keys `role`, `status`, `availability`, `leader`,
-        `reachability`, `tasks`, `up` and `labels`. See `nodes` in `docs/reference/results.md`.
-        """
+    def nodes(self) -> dict[str, schema.Node]:
+        """The current state of each node, by name; see `docs/reference/results.md`."""
         return serialize_nodes(self._view)
 
     @property
-    def services(self) -> Json:
-        """The current state of each service, by service name.
-
-        Each value is a dictionary with the keys `mode`, `replicas`, `running`, `image`,
-        `update_state`, `update_message`, `tasks` and, for jobs, `completed`. See `services` in
-        `docs/reference/results.md`.
-        """
+    def services(self) -> dict[str, schema.Service]:
+        """The current state of each service, by name; see `docs/reference/results.md`."""
         return serialize_services(self._view)
 
     def tasks(self, service: str | None = None) -> list[Task]:
@@ -709,7 +700,7 @@ class Cluster:
         return sorted(tasks, key=lambda task: (task.service_name, task.slot, task.id))
 
     @property
-    def state(self) -> Json:
+    def state(self) -> schema.State:
         """The current `nodes`, `services` and `raft` state; see `docs/reference/results.md`."""
         return serialize_state(self._view)
 

@@ -43,16 +43,17 @@ from simswarm.runner.events.images import build_digest_lookup
 from simswarm.runner.events.recording import EventRecorder
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     MODEL_VERSION,
     Json,
     compute_overall_verdict,
     serialize_expectation,
     serialize_invariant,
+    serialize_left_behind_data,
     serialize_model_notes,
     serialize_nemesis,
     serialize_state,
-    serialize_traffic,
     serialize_view,
 )
 from simswarm.runner.results.run import Run
@@ -82,7 +83,12 @@ from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import (
     UnmetPremise,
 )
-from simswarm.runner.verdict.remark import Remark, serialize_remarks
+from simswarm.runner.verdict.remark import (
+    Remark,
+    serialize_remarks,
+    serialize_unmet_premises,
+    serialize_warnings,
+)
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
@@ -769,10 +775,11 @@ class ScenarioRunner:
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 
-    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> schema.Result:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
-        return {
+        state = serialize_state(view)
+        result: schema.Result = {
             "simswarm": __version__,
             "model_version": MODEL_VERSION,
             "scenario": self.scenario.name,
@@ -785,18 +792,27 @@ class ScenarioRunner:
             "events": world.steps,
             "marks": {id: at / 1e9 for id, at in view.event_times.list_first_firings()},
             "expectations": [serialize_expectation(outcome) for outcome in self.expectations],
-            **serialize_remarks(remarks),
+            "remarks": serialize_remarks(remarks),
+            "warnings": serialize_warnings(remarks),
+            "unmet_premises": serialize_unmet_premises(remarks),
             "invariants": [serialize_invariant(invariant) for invariant in invariants],
-            **serialize_state(view),
-            "data_left_behind": [data.to_json() for data in find_left_behind_data(world.trace)],
-            **serialize_traffic(self.simulation.traffic),
-            **serialize_nemesis(self.scenario),
+            "nodes": state["nodes"],
+            "services": state["services"],
+            "raft": state["raft"],
+            "data_left_behind": [
+                serialize_left_behind_data(data) for data in find_left_behind_data(world.trace)
+            ],
             "timing": {
                 "wall_seconds": round(elapsed, 3),
                 "events_per_second": round(world.steps / max(elapsed, 1e-9)),
             },
             "bundle": None,
         }
+        if flows := self.simulation.traffic.flows:
+            result["traffic"] = [flow.summary() for flow in flows]
+        if (nemesis := self.scenario.nemesis) is not None:
+            result["nemesis"] = serialize_nemesis(nemesis, self.scenario.drawn_events)
+        return result
 
     def describe_refused_stacks(self) -> list[str]:
         """Return an error message for each of the scenario's stacks that was never deployed."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from simswarm.hunt.planting import plant_scenario_bug
-from simswarm.runner.results.result import Json
+from simswarm.runner.results import schema
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.simulation import Simulation
@@ -25,6 +25,12 @@ def enable_gossip(scenario: Scenario) -> Scenario:
     """Return the scenario with gossip turned on, which the checks of networks need."""
     cluster = scenario.cluster.model_copy(update={"gossip": True})
     return scenario.model_copy(update={"cluster": cluster})
+
+
+class CheckedResult(schema.Result):
+    """The result of a run with the outcome checks."""
+
+    outcome: dict[str, Any]
 
 
 class CheckedRunner(ScenarioRunner):
@@ -67,7 +73,7 @@ class CheckedRunner(ScenarioRunner):
             self._drain_requests(progress)
             self._checks.settle(partial(self._advance_past_end, SECOND, progress))
 
-    def _build_result(self, remarks: Sequence[Remark]) -> Json:
+    def _build_result(self, remarks: Sequence[Remark]) -> CheckedResult:
         checks, began = self._checks, self._checks.settling_began
         self.expectations += checks.build_undecided_results(self.end)
         outcome = {
@@ -75,7 +81,7 @@ class CheckedRunner(ScenarioRunner):
             "not_evaluated": checks.unsettled or None,
             "quirks": checks.exemptions,
         }
-        return super()._build_result(remarks) | {"outcome": outcome}
+        return cast("CheckedResult", {**super()._build_result(remarks), "outcome": outcome})
 
 
 def run_checked(source: Scenario | Path | str, *, commands_are_valid: bool = False) -> Run:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import cast
 
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, Outcome
 from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
@@ -18,7 +19,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from tests.hunt import raft_mutants, swarm_mutants  # noqa: F401 - workers must know these bugs
 from tests.oracles.checks import OUTCOME
-from tests.oracles.runner import CheckedRunner
+from tests.oracles.runner import CheckedResult, CheckedRunner
 from tools.fuzz.moments import draw_targeted_faults
 from tools.fuzz.operating import WINDOW, draw_scenario
 from tools.fuzz.states import ALL_STATES, find_all_reached_states
@@ -87,6 +88,6 @@ def add_outcome_checks(result: RunOutcome) -> Outcome:
     )
     if undecided == {OUTCOME} and not (outcome.violated or has_other_doubts):
         outcome = replace(outcome, verdict=NOT_RECOVERABLE)
-    quirks = (QUIRK + name for name in run.result["outcome"]["quirks"])
+    quirks = (QUIRK + name for name in cast("CheckedResult", run.result)["outcome"]["quirks"])
     reached = dict.fromkeys((*find_all_reached_states(run.trace), *quirks), 1)
     return replace(outcome, counters=outcome.counters | reached)

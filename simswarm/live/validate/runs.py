@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Any, Literal
 
 from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
@@ -145,7 +145,7 @@ def _list_scenario_deviations(bundle: Bundle) -> tuple[str, ...]:
     return tuple(remark["message"] for remark in remarks if remark["code"] == "live-deviation")
 
 
-def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:
+def _build_sample(result: Mapping[str, Any], history: History, spans: tuple[Span, ...]) -> Sample:
     outcomes = {
         str(expectation["name"]): _parse_outcome(expectation)
         for expectation in result["expectations"]
@@ -166,7 +166,7 @@ def _build_sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sa
     return Sample(outcomes, broken, history, spans, find_abandoned_services(result), unmet)
 
 
-def find_abandoned_services(result: Json) -> frozenset[str]:
+def find_abandoned_services(result: Mapping[str, Any]) -> frozenset[str]:
     """Return the services with too few tasks at the end of a run, because one wasn't replaced.
 
     Swarm creates a replacement before its restart delay, so waiting longer wouldn't have helped.

@@ -33,7 +33,7 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.base.words import plural
 
 Verdict: TypeAlias = Literal["pass", "fail", "undecided"]
-Measured: TypeAlias = float | int | str | bool | None
+Measured: TypeAlias = float | int | bool | None
 
 
 AFFECTED_BY_PAST_FAULTS = ("availability", "placement", "raft", "spread")

@@ -26,7 +26,7 @@ import shlex
 import struct
 import zipfile
 import zlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from hashlib import sha256
 from itertools import zip_longest
@@ -107,7 +107,7 @@ def write_bundle(
     lock: str,
     records: Sequence[TraceRecord],
     views: Sequence[Json],
-    result: Json,
+    result: Mapping[str, object],
     meta: Json,
 ) -> None:
     """Write a bundle; an existing one is replaced atomically."""
@@ -132,7 +132,9 @@ def write_bundle(
         )
 
 
-def _compute_checksums(lock: str, views: Sequence[Json], result: Json) -> dict[str, str]:
+def _compute_checksums(
+    lock: str, views: Sequence[Json], result: Mapping[str, object]
+) -> dict[str, str]:
     """Return checksums of the bundle's entries that don't depend on JSON formatting."""
     claims = {key: value for key, value in result.items() if key not in ("timing", "bundle")}
     # The round trip turns all keys into strings, which sort the same after reading.

@@ -1,33 +1,33 @@
 """Builds the machine-readable result of a run: one JSON object (`result.json`, `--format json`).
 
-`docs/reference/results.md` documents every key. A key may be added, but never renamed or given
-another meaning. Times are seconds since the swarm was up, or since `begin: converged`. Only
-`timing` and `bundle` depend on the machine.
+`schema.py` declares every key. Times are seconds since the swarm was up, or since `begin:
+converged`. Only `timing` and `bundle` depend on the machine.
 
 Verdicts are computed in `runner/expectations/`, and `bundle.py` stores the result.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, TypeAlias
-
-import msgspec
 
 from simswarm.check.invariant import Invariant
 from simswarm.docker.update_states import format_update_state
+from simswarm.report.left_data import LeftBehindData
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+from simswarm.runner.results import schema
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.model import Scenario
+from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.scenario import Nemesis
 from simswarm.swarm.base.model_version import MODEL_VERSION as MODEL_VERSION
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.model.specs import format_mode
+from simswarm.worlds.sim.driver import RaftProgress
 
 Json: TypeAlias = dict[str, Any]
 
@@ -56,31 +56,38 @@ def compute_overall_verdict(
     return "pass"
 
 
-def serialize_expectation(outcome: ExpectationResult) -> Json:
+def serialize_expectation(outcome: ExpectationResult) -> schema.Expectation:
     """Return an expectation's result as JSON; omit the optional fields that are unset."""
-    entry: Json = {**msgspec.structs.asdict(outcome), "at": outcome.at}
-    del entry["at_ns"]
-    del entry["cause"]  # The message describes it.
-    if not outcome.seen_by:
-        del entry["seen_by"]
-    if outcome.waited is None:
-        del entry["waited"]
-    if not outcome.partial:
-        del entry["partial"]
-    if not outcome.interrupted:
-        del entry["interrupted"]
-    if not outcome.undisturbed:
-        del entry["undisturbed"]
-    if not outcome.overlaps_update:
-        del entry["overlaps_update"]
-    if quirks := entry.pop("quirks"):
-        entry["quirks"] = list(quirks)
+    entry: schema.Expectation = {
+        "name": outcome.name,
+        "kind": outcome.kind,
+        "verdict": outcome.verdict,
+        "at": outcome.at,
+        "measured": outcome.measured,
+        "margin": outcome.margin,
+        "message": outcome.message,
+        "line": outcome.line,
+    }
+    if outcome.seen_by:
+        entry["seen_by"] = outcome.seen_by
+    if outcome.waited is not None:
+        entry["waited"] = outcome.waited
+    if outcome.partial:
+        entry["partial"] = True
+    if outcome.interrupted:
+        entry["interrupted"] = True
+    if outcome.undisturbed:
+        entry["undisturbed"] = True
+    if outcome.overlaps_update:
+        entry["overlaps_update"] = True
+    if outcome.quirks:
+        entry["quirks"] = list(outcome.quirks)
     return entry
 
 
-def serialize_invariant(invariant: Invariant) -> Json:
+def serialize_invariant(invariant: Invariant) -> schema.Invariant:
     """Return an invariant's result as JSON; omit `suppressed` and `stopped` if unset."""
-    entry: Json = {
+    entry: schema.Invariant = {
         "name": invariant.name,
         "checked": invariant.checked,
         "violations": [
@@ -94,11 +101,11 @@ def serialize_invariant(invariant: Invariant) -> Json:
     return entry
 
 
-def serialize_nodes(view: ClusterView) -> Json:
+def serialize_nodes(view: ClusterView) -> dict[str, schema.Node]:
     """Return the state of all nodes as a JSON object, keyed by node name."""
     leader = view.truth.leader
     members = view.members
-    nodes: Json = {}
+    nodes: dict[str, schema.Node] = {}
     known = view.committed.nodes.values()
     for facts in sorted(known, key=lambda facts: _natural_sort_key(facts.node.name)):
         node, name = facts.node, facts.node.name
@@ -126,20 +133,22 @@ def _natural_sort_key(name: str) -> tuple[str, int]:
     return head, int(name[len(head) :] or 0)
 
 
-def serialize_services(view: ClusterView, *, with_tasks: bool = True) -> Json:
-    """Return the state of all services as a JSON object, keyed by service name.
-
-    If `with_tasks` is true, include their tasks, also terminated ones.
-    """
-    services = sorted(view.committed.services_by_name.items())
+def serialize_services(view: ClusterView) -> dict[str, schema.Service]:
+    """Return the state of all services with their tasks, also terminated ones, by service name."""
     return {
-        name: _serialize_service(view, facts, with_tasks=with_tasks) for name, facts in services
+        name: {
+            **_summarize_service(facts),
+            "update_message": facts.update.message if facts.update else "",
+            "update_outcome": facts.update_outcome,
+            "tasks": _serialize_tasks(view, facts),
+        }
+        for name, facts in sorted(view.committed.services_by_name.items())
     }
 
 
-def _serialize_service(view: ClusterView, facts: ServiceFacts, *, with_tasks: bool) -> Json:
+def _summarize_service(facts: ServiceFacts) -> schema.ServiceSummary:
     spec = facts.service.spec
-    entry: Json = {
+    entry: schema.ServiceSummary = {
         "mode": format_mode(spec.mode),
         "replicas": facts.desired,
         "running": facts.running,
@@ -148,14 +157,10 @@ def _serialize_service(view: ClusterView, facts: ServiceFacts, *, with_tasks: bo
     }
     if facts.is_job:
         entry["completed"] = facts.completed
-    if with_tasks:
-        entry["update_message"] = facts.update.message if facts.update else ""
-        entry["update_outcome"] = facts.update_outcome
-        entry["tasks"] = _serialize_tasks(view, facts)
     return entry
 
 
-def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
+def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[schema.Task]:
     """Return the tasks of a service in order of slot and age."""
     times = view.committed.times
     tasks = sorted(
@@ -170,7 +175,7 @@ def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
             "state": STATE_NAMES[task.status.state],
             "desired_state": STATE_NAMES[task.desired_state],
             "error": task.status.error,
-            "created": seconds(times[task.id].created),
+            "created": times[task.id].created / 1e9,
             "started": seconds(times[task.id].started),
             "ended": seconds(times[task.id].ended),
         }
@@ -180,15 +185,16 @@ def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[Json]:
 
 def serialize_view(view: ClusterView) -> Json:
     """Summarise the swarm's present state."""
+    services = sorted(view.committed.services_by_name.items())
     return {
         "t": seconds(view.now),
         "nodes": serialize_nodes(view),
-        "services": serialize_services(view, with_tasks=False),
+        "services": {name: _summarize_service(facts) for name, facts in services},
         "raft": {"leader": view.truth.leader or None, "term": view.truth.term},
     }
 
 
-def serialize_state(view: ClusterView) -> Json:
+def serialize_state(view: ClusterView) -> schema.State:
     """Return the final state of the swarm: nodes, services with their tasks, Raft."""
     return {
         "nodes": serialize_nodes(view),
@@ -197,37 +203,45 @@ def serialize_state(view: ClusterView) -> Json:
             "leader": view.truth.leader or None,
             "term": view.truth.term,
             "members": list(view.members),
-            "managers": {name: progress._asdict() for name, progress in view.raft_progress.items()},
+            "managers": serialize_managers(view.raft_progress),
             "leader_changes": serialize_leader_changes(view.truth),
         },
     }
 
 
-def serialize_traffic(traffic: TrafficRunner) -> Json:
-    """Return the result's `traffic` key, or an empty dictionary if there is no traffic."""
-    return {"traffic": [flow.summary() for flow in traffic.flows]} if traffic.flows else {}
+def serialize_managers(members: Mapping[str, RaftProgress]) -> dict[str, schema.Manager]:
+    """Return each manager's own Raft state, by name."""
+    return {name: {"term": own.term, "commit": own.commit} for name, own in members.items()}
 
 
-def serialize_leader_changes(truth: GroundTruth) -> list[Json]:
+def serialize_left_behind_data(data: LeftBehindData) -> schema.LeftBehindData:
+    """Return an entry of the result's `data_left_behind`."""
+    return {
+        "at": data.t / 1e9,
+        "service": data.service,
+        "slot": data.slot,
+        "node": data.node,
+        "volumes": list(data.volumes),
+        "folders": list(data.folders),
+        "left_on": list(data.left_on),
+        "message": data.message,
+    }
+
+
+def serialize_leader_changes(truth: GroundTruth) -> list[schema.LeaderChange]:
     """Return the list of Raft leader changes as JSON."""
     return [
-        {"at": seconds(change.at), "leader": change.leader, "term": change.term}
+        {"at": change.at / 1e9, "leader": change.leader, "term": change.term}
         for change in truth.leader_changes
     ]
 
 
-def serialize_nemesis(scenario: Scenario) -> Json:
-    """Return the random faults (`nemesis`) as scenario events; empty if there is no nemesis."""
-    nemesis = scenario.nemesis
-    if nemesis is None:
-        return {}
-    drawn = scenario.drawn_events
+def serialize_nemesis(nemesis: Nemesis, drawn: Sequence[Event]) -> schema.Nemesis:
+    """Return the window of the random faults, and the faults as scenario events."""
     return {
-        "nemesis": {
-            "between": [seconds(nemesis.between.start), seconds(nemesis.between.end)],
-            "kinds": list(dict.fromkeys(event.verb for event in drawn)),
-            "events": [event.model_dump(exclude_none=True) for event in drawn],
-        }
+        "between": [nemesis.between.start / 1e9, nemesis.between.end / 1e9],
+        "kinds": list(dict.fromkeys(event.verb for event in drawn)),
+        "events": [event.model_dump(exclude_none=True) for event in drawn],
     }
 
 
@@ -243,7 +257,7 @@ NOT_MODELLED = (
 """The main limitations of the model. The model card repeats these and lists more."""
 
 
-def serialize_model_notes(scenario: Scenario, assumptions: Sequence[Assumption]) -> Json:
+def serialize_model_notes(scenario: Scenario, assumptions: Sequence[Assumption]) -> schema.Model:
     """Return the `model` section of a result: the simulator's limitations and assumptions.
 
     Each assumption has the form `KEY=VALUE (REASON)`.

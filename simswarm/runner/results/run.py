@@ -21,6 +21,7 @@ from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.files.userfiles import refuse_overwriting_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+from simswarm.runner.results import schema
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
 from simswarm.runner.results.result import MODEL_VERSION, Json
 from simswarm.runner.verdict.premises import UnmetPremise
@@ -125,7 +126,7 @@ class Run:
     """The seed of all random choices."""
     _until: Duration | None
     """The fixed end time in nanoseconds, or None if the run determined its own end."""
-    result: Json
+    result: schema.Result
     """The result as a dictionary, as `simswarm run --format json` prints it. All keys, types and
     units are listed in `docs/reference/results.md`.
     """
@@ -173,13 +174,12 @@ class Run:
     @property
     def verdict(self) -> Verdict:
         """The overall verdict: `pass`, `fail` or `undecided`."""
-        verdict: Verdict = self.result["verdict"]
-        return verdict
+        return self.result["verdict"]
 
     @property
     def digest(self) -> str:
         """A hash of the execution (`sha256:…`). Identical runs have equal digests."""
-        return str(self.result["digest"])
+        return self.result["digest"]
 
     @property
     def until(self) -> float | None:
@@ -205,7 +205,7 @@ class Run:
 
         Reasons that stem from an expectation, an invariant or a premise are not reported here.
         """
-        return str(self.result.get("live", {}).get("undecided") or "")
+        return self.result["live"].get("undecided", "") if "live" in self.result else ""
 
     @property
     def assumptions(self) -> list[Assumption]:
@@ -303,7 +303,12 @@ class Run:
         has_overrides = (self.seed, self._until) != (scenario.seed, scenario.until)
         self.recorded_digest = compare_digest(scenario, self.digest, has_overrides=has_overrides)
         if self.recorded_digest is not None:
-            self.result["recorded_digest"] = self.recorded_digest._asdict()
+            expected, outcome, message = self.recorded_digest
+            self.result["recorded_digest"] = {
+                "expected": expected,
+                "outcome": outcome,
+                "message": message,
+            }
         if self._misses_recorded_digest and self.verdict == "pass":
             self.result["verdict"] = "undecided"
 

@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
 
+from simswarm.runner.results import schema
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.applications import ServiceDirectory
@@ -76,7 +76,7 @@ class FlowState:
     port_problems: dict[str, None] = field(default_factory=dict)
     """The descriptions of the missing published ports that have made requests fail."""
 
-    def summary(self) -> dict[str, Any]:
+    def summary(self) -> schema.Flow:
         """Return the flow's entry in the result's `traffic` list. Latencies are in seconds."""
         return {
             "name": self.name,
@@ -90,7 +90,10 @@ class FlowState:
             "under_way": self.sent - self.errors.total() - self.latencies.total(),
             "broken_connections": self.broken,
             "errors": dict(sorted(self.errors.items())),
-            "latency": {f"p{share}": self._compute_latency_percentile(share) for share in (50, 99)},
+            "latency": {
+                "p50": self._compute_latency_percentile(50),
+                "p99": self._compute_latency_percentile(99),
+            },
             "answered_by": dict(sorted(self.answered_by.items())),
             "reached": sorted(self.reached),
         }

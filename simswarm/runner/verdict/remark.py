@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Literal
+from typing import Literal
 
+from simswarm.runner.results import schema
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.assumptions import Assumption
 from simswarm.swarm.base.values import Value
@@ -28,17 +29,30 @@ class Remark(Value, frozen=True):
         return cls(premise.cause, "undecided", str(premise), premise)
 
 
-def serialize_remarks(remarks: Sequence[Remark]) -> dict[str, Any]:
-    """Return the keys `remarks`, `warnings` and `unmet_premises` of a result."""
-    return {
-        "remarks": [
-            {"code": remark.code, "effect": remark.effect, "message": remark.message}
-            for remark in remarks
-        ],
-        "warnings": [remark.message for remark in remarks if remark.effect == "note"],
-        "unmet_premises": [
-            remark.details._asdict()
-            for remark in remarks
-            if isinstance(remark.details, UnmetPremise)
-        ],
-    }
+def serialize_remarks(remarks: Sequence[Remark]) -> list[schema.Remark]:
+    """Return the `remarks` of a result."""
+    return [
+        {"code": remark.code, "effect": remark.effect, "message": remark.message}
+        for remark in remarks
+    ]
+
+
+def serialize_warnings(remarks: Sequence[Remark]) -> list[str]:
+    """Return the `warnings` of a result."""
+    return [remark.message for remark in remarks if remark.effect == "note"]
+
+
+def serialize_unmet_premises(remarks: Sequence[Remark]) -> list[schema.UnmetPremise]:
+    """Return the `unmet_premises` of a result."""
+    return [
+        {
+            "name": premise.name,
+            "cause": premise.cause,
+            "message": premise.message,
+            "event": premise.event,
+            "line": premise.line,
+            "may_be_intended": premise.may_be_intended,
+        }
+        for remark in remarks
+        if isinstance(premise := remark.details, UnmetPremise)
+    ]
