@@ -111,10 +111,7 @@ class Simulation:
         self._lost_tasks: set[str] = set()
         """The ids of the tasks that have an `update.stuck` record."""
         self._image_steps = ImageSteps()
-        spreads = scenario.cluster.strategy.is_spread
-        self._monitor = (
-            Monitor(self.uptime, self._on_violation, spreads=spreads) if checks_invariants else None
-        )
+        self._monitor = self._create_monitor(scenario) if checks_invariants else None
         commits = self._monitor.commits if self._monitor else CommitTracker()
         self._observer = self._monitor or commits
         self._is_followed = commits.stream.is_tracking
@@ -162,6 +159,9 @@ class Simulation:
         for observer in self._observers:
             self.monitor.add_invariants(observer.invariants)
             self.clients.response_listeners.append(observer.on_response)
+
+    def _create_monitor(self, scenario: Scenario) -> Monitor:
+        return Monitor(self.uptime, self._on_violation, spreads=scenario.cluster.strategy.is_spread)
 
     @property
     def monitor(self) -> Monitor:

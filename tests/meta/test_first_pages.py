@@ -35,6 +35,17 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert run(["view", "last", "--out", "run.html"]) == 0
 
 
+@pytest.mark.slow
+def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    page = DOCS / "how-to/strategies.md"
+    write_examples(page, tmp_path)
+    run_example, explain_example = find_examples(page.read_text())
+    check_example(run_example)
+    check_example(explain_example)
+
+
 def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_examples(DOCS / "tutorial.md", tmp_path)

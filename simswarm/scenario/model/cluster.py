@@ -365,8 +365,8 @@ class Cluster(FrozenModel):
     dispatcher_heartbeat: Annotated[Span, Field(ge=100_000_000)] = defaults.HEARTBEAT_PERIOD
     task_history: Count = defaults.TASK_HISTORY_LIMIT
     strategy: StrategyField = SPREAD
-    """How the scheduler chooses among the eligible nodes: `spread` as in Docker, `binpack` or
-    `random`. `{function: NAME}` records that the run needs `--strategy FILE:NAME`."""
+    """The placement strategy: `spread` as in Docker, `binpack` or `random`.
+    `{function: NAME}` records that the run needs `--strategy FILE:NAME`."""
     long_timers: LongTimers | None = None
     address_pool: AddressPool = defaults.ADDRESS_POOL
     """The address pool from which networks get their subnets."""

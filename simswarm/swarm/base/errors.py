@@ -196,6 +196,9 @@ class StrategyError(SimswarmError):
             subject: The description of what has failed.
             error: The exception.
             own_frames: The number of simswarm's frames at the top of the traceback, to leave out.
+
+        Returns:
+            The error to raise.
         """
         report = traceback.TracebackException.from_exception(error)
         del report.stack[:own_frames]

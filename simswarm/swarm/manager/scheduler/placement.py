@@ -87,7 +87,7 @@ def _copy_node(info: NodeInfo) -> EligibleNode:
     node = info.node
     resources = Resources() if node.description is None else node.description.resources
     # Sorted, because a new leader has added the same tasks in another order.
-    services = sorted(task.service_name for task in info.list_active_tasks())
+    tasks = sorted(info.list_active_tasks(), key=lambda task: task.service_name)
     return EligibleNode(
         name=node.name,
         role="manager" if node.role is NodeRole.MANAGER else "worker",
@@ -96,5 +96,5 @@ def _copy_node(info: NodeInfo) -> EligibleNode:
         memory=resources.memory_bytes,
         free_cpus=info.nano_cpus / 1e9,
         free_memory=info.memory_bytes,
-        tasks=MappingProxyType(dict(Counter(services))),
+        tasks=MappingProxyType(dict(Counter(task.service_name for task in tasks))),
     )
