@@ -50,6 +50,7 @@ SIDEBAR = {
         "docs/how-to/deploy",
         "docs/how-to/networks",
         "docs/how-to/sweep",
+        "docs/how-to/strategies",
         "docs/how-to/live",
         "docs/how-to/validate",
     ],

@@ -54,7 +54,8 @@ class EligibleNode:
     """The number of active tasks by service name, for the services that have any on this node."""
 
     def __hash__(self) -> int:
-        return hash(self.name)  # The mappings aren't hashable.
+        # Unlike the hash of a string, this is the same in every process, and so is a set's order.
+        return int.from_bytes(self.name.encode())
 
 
 StrategyFunction: TypeAlias = Callable[[PendingTask, Sequence[EligibleNode]], EligibleNode]
