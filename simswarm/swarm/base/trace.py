@@ -51,7 +51,7 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         return tuple(zip(self.names, self.values, strict=True))
 
     def get(self, name: str, default: Any = ...) -> Any:
-        """Return the value of a field.
+        """Return the value of a field, in the unit that it has in a trace file.
 
         Args:
             name: A field that `docs/trace-format.md` lists.

@@ -54,8 +54,8 @@ class Finding:
     experiment: Experiment
     scenario: str
     """The YAML source of a scenario that reproduces the finding and fails."""
-    at: Instant
-    """The time of the fault in that scenario."""
+    at_ns: Instant
+    """The same time as `at`, in whole nanoseconds."""
     order: tuple[float, ...]
     """The sort key that puts the worst finding first."""
     causes: frozenset[Cause] = frozenset()
@@ -64,6 +64,11 @@ class Finding:
     """The less severe findings with the same check and service, but with other causes."""
     obstacle: Obstacle | None = None
     """The reason why the service's tasks can't run, if that reason needs advice of its own."""
+
+    @property
+    def at(self) -> float:
+        """The time of the fault in `scenario`, in seconds."""
+        return self.at_ns / 1e9
 
     @property
     def message(self) -> str:
@@ -117,7 +122,7 @@ def build_finding(
         assumptions=weakness.assumptions,
         experiment=context.experiment,
         scenario=_build_reproducing_scenario(context, service, weakness, scenario),
-        at=context.observation.fault_at,
+        at_ns=context.observation.fault_at,
         order=_compute_sort_key(weakness, profile),
         causes=identify_causes(weakness, profile, context.experiment),
         obstacle=weakness.obstacle,

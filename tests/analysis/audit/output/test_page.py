@@ -91,7 +91,7 @@ def test_text_from_a_stack_is_never_markup(report):
 
 def test_a_data_finding_opens_at_the_loss_and_shows_where_the_data_is(report):
     finding = report.findings[0]
-    replay = replay_finding(finding.scenario, finding.at, None)
+    replay = replay_finding(finding.scenario, finding.at_ns, None)
     data = json.loads(re.search(r'id="data">(.*?)</script>', replay.html)[1])
     (run,) = data["runs"]
 
@@ -99,7 +99,8 @@ def test_a_data_finding_opens_at_the_loss_and_shows_where_the_data_is(report):
         states = ([state for t, state in track if t <= time][-1] for _, track in run["nodes"])
         return {warning for state in states for _, warning in run["states"][state]["data"]}
 
-    assert replay.opens_at > finding.at
+    assert replay.opens_at > finding.at_ns
+    assert finding.at == finding.at_ns / 1e9
     assert list_warnings(data["opening"] - 1) == {""}
     assert list_warnings(data["opening"]) == {"left behind", "empty or outdated"}
 

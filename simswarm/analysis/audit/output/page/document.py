@@ -37,7 +37,7 @@ def render_audit_page(
         entry.finding.key: pool.submit(
             replay_finding,
             entry.finding.scenario,
-            entry.finding.at,
+            entry.finding.at_ns,
             None if folder is None else folder / entry.file_name,
         )
         for entry in entries
