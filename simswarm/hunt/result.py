@@ -40,17 +40,15 @@ from simswarm.runner.results.result import (
     serialize_invariant,
     serialize_leader_changes,
     serialize_managers,
+    serialize_remarks,
+    serialize_unmet_premises,
+    serialize_warnings,
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.event_log import Cause
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
-from simswarm.runner.verdict.remark import (
-    Remark,
-    serialize_remarks,
-    serialize_unmet_premises,
-    serialize_warnings,
-)
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest

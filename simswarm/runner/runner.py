@@ -49,12 +49,16 @@ from simswarm.runner.results.result import (
     Json,
     compute_overall_verdict,
     serialize_expectation,
+    serialize_flow,
     serialize_invariant,
     serialize_left_behind_data,
     serialize_model_notes,
     serialize_nemesis,
+    serialize_remarks,
     serialize_state,
+    serialize_unmet_premises,
     serialize_view,
+    serialize_warnings,
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.simulation import Observer, Simulation, depends_on_gossip
@@ -83,12 +87,7 @@ from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import (
     UnmetPremise,
 )
-from simswarm.runner.verdict.remark import (
-    Remark,
-    serialize_remarks,
-    serialize_unmet_premises,
-    serialize_warnings,
-)
+from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
@@ -809,7 +808,7 @@ class ScenarioRunner:
             "bundle": None,
         }
         if flows := self.simulation.traffic.flows:
-            result["traffic"] = [flow.summary() for flow in flows]
+            result["traffic"] = [serialize_flow(flow) for flow in flows]
         if (nemesis := self.scenario.nemesis) is not None:
             result["nemesis"] = serialize_nemesis(nemesis, self.scenario.drawn_events)
         return result

@@ -19,8 +19,11 @@ from simswarm.runner.results import schema
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic.flows import FlowState
+from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.scenario import Nemesis
 from simswarm.swarm.base.model_version import MODEL_VERSION as MODEL_VERSION
@@ -99,6 +102,35 @@ def serialize_invariant(invariant: Invariant) -> schema.Invariant:
     if invariant.stopped:
         entry["stopped"] = invariant.stopped
     return entry
+
+
+def serialize_remarks(remarks: Sequence[Remark]) -> list[schema.Remark]:
+    """Return the `remarks` of a result."""
+    return [
+        {"code": remark.code, "effect": remark.effect, "message": remark.message}
+        for remark in remarks
+    ]
+
+
+def serialize_warnings(remarks: Sequence[Remark]) -> list[str]:
+    """Return the `warnings` of a result."""
+    return [remark.message for remark in remarks if remark.effect == "note"]
+
+
+def serialize_unmet_premises(remarks: Sequence[Remark]) -> list[schema.UnmetPremise]:
+    """Return the `unmet_premises` of a result."""
+    return [
+        {
+            "name": premise.name,
+            "cause": premise.cause,
+            "message": premise.message,
+            "event": premise.event,
+            "line": premise.line,
+            "may_be_intended": premise.may_be_intended,
+        }
+        for remark in remarks
+        if isinstance(premise := remark.details, UnmetPremise)
+    ]
 
 
 def serialize_nodes(view: ClusterView) -> dict[str, schema.Node]:
@@ -225,6 +257,29 @@ def serialize_left_behind_data(data: LeftBehindData) -> schema.LeftBehindData:
         "folders": list(data.folders),
         "left_on": list(data.left_on),
         "message": data.message,
+    }
+
+
+def serialize_flow(state: FlowState) -> schema.Flow:
+    """Return a flow's entry in the result's `traffic` list. Latencies are in seconds."""
+    return {
+        "name": state.name,
+        "to": serialize_target(state.flow.to),
+        "through": state.flow.through,
+        "via": state.flow.via,
+        "from": state.flow.source,
+        "connections": state.flow.connections,
+        "requests": state.sent,
+        "failed": state.errors.total(),
+        "under_way": state.sent - state.errors.total() - state.latencies.total(),
+        "broken_connections": state.broken,
+        "errors": dict(sorted(state.errors.items())),
+        "latency": {
+            "p50": state.compute_latency_percentile(50),
+            "p99": state.compute_latency_percentile(99),
+        },
+        "answered_by": dict(sorted(state.answered_by.items())),
+        "reached": sorted(state.reached),
     }
 
 

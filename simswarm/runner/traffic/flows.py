@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from simswarm.runner.results import schema
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.applications import ServiceDirectory
@@ -76,29 +75,7 @@ class FlowState:
     port_problems: dict[str, None] = field(default_factory=dict)
     """The descriptions of the missing published ports that have made requests fail."""
 
-    def summary(self) -> schema.Flow:
-        """Return the flow's entry in the result's `traffic` list. Latencies are in seconds."""
-        return {
-            "name": self.name,
-            "to": serialize_target(self.flow.to),
-            "through": self.flow.through,
-            "via": self.flow.via,
-            "from": self.flow.source,
-            "connections": self.flow.connections,
-            "requests": self.sent,
-            "failed": self.errors.total(),
-            "under_way": self.sent - self.errors.total() - self.latencies.total(),
-            "broken_connections": self.broken,
-            "errors": dict(sorted(self.errors.items())),
-            "latency": {
-                "p50": self._compute_latency_percentile(50),
-                "p99": self._compute_latency_percentile(99),
-            },
-            "answered_by": dict(sorted(self.answered_by.items())),
-            "reached": sorted(self.reached),
-        }
-
-    def _compute_latency_percentile(self, share: int) -> float | None:
+    def compute_latency_percentile(self, share: int) -> float | None:
         """Return the latency that this percentage of successful requests didn't exceed."""
         remaining = -(-self.latencies.total() * share // 100)
         for latency, count in sorted(self.latencies.items()):
