@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_detail, put
+from simswarm.cli.strategy import format_strategy_option
 from simswarm.files.userfiles import OptionalOutput, write_file
 from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.words import plural
@@ -40,13 +41,20 @@ def track_shrinking_progress(path: Path) -> Iterator[OnText]:
         yield save
 
 
+def format_rerun_command(counterexample: Counterexample, path: Path | str) -> str:
+    """Return the command that runs a counterexample from its file."""
+    from simswarm.cli.show import format_run_command
+
+    return format_run_command(path, *format_strategy_option(counterexample.strategy))
+
+
 def format_header_comment(counterexample: Counterexample, name: str) -> str:
     """Return the header of a counterexample file: the violation and how to reproduce it."""
     from simswarm import __version__
 
     lines = [
         f"{HEADER_START} {__version__} at seed {counterexample.seed}: {counterexample.invariant}.",
-        f"Reproduce: simswarm run {name}   (exit code 1)",
+        f"Reproduce: {format_rerun_command(counterexample, name)}   (exit code 1)",
     ]
     if counterexample.necessary and all(counterexample.necessary):
         subject = "event" if counterexample.is_fault_free else "fault and event"
@@ -98,17 +106,19 @@ def save_counterexample(counterexample: Counterexample, path: Path) -> Path | No
 
 def rerun_counterexample(counterexample: Counterexample, path: Path | None) -> Run:
     """Run a counterexample, from its file if it was saved, so that line numbers match the file."""
-    from simswarm.api import run
+    from simswarm.api import resolve_scenario, run
 
-    return run(path or counterexample.text)
+    scenario = resolve_scenario(path or counterexample.text, None)
+    finished_run = run(scenario.with_strategy(counterexample.strategy))
+    if path is not None:
+        finished_run.command = format_rerun_command(counterexample, path)
+    return finished_run
 
 
 def save_page(finished_run: Run, path: Path) -> Path | None:
     """Save a counterexample's HTML page next to its file. Return its path, or None on failure."""
-    from simswarm.cli.show import format_run_command
     from simswarm.report.viewer import build_raft_page, build_swarm_page
 
-    finished_run.command = format_run_command(path)
     recording = finished_run._recording()
     has_steps = finished_run.scenario.hunt is not None and recording.has_raft_steps
     page = build_raft_page(recording) if has_steps else build_swarm_page(recording)
@@ -162,7 +172,7 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
             *counterexample.text.splitlines(),
         )
     else:
-        put(f"again  {show.format_run_command(path)}")
+        put(f"again  {format_rerun_command(counterexample, path)}")
 
 
 def encode_counterexample(counterexample: Counterexample, path: Path | None) -> dict[str, Any]:

@@ -57,8 +57,18 @@ def read_grid(
             raise InvalidUsage(f"--grid {path}: a value is empty; {_EXPECTED}")
         if len(set(grid[path])) < len(grid[path]):
             raise InvalidUsage(f"--grid {path}: a value is given twice; list each value once")
-    _validate_grid_combinations(grid, scenario)
+    _validate_grid_combinations(_omit_function(grid, scenario), scenario)
     return grid
+
+
+def _omit_function(grid: dict[str, list[str]], scenario: Scenario) -> dict[str, list[str]]:
+    """Return the grid without the function of `--strategy`, which no scenario file can name."""
+    from simswarm.analysis.sweep.strategies import find_strategy_path, names_function
+
+    if (path := find_strategy_path(grid)) is None:
+        return grid
+    others = [value for value in grid[path] if not names_function(value, scenario.cluster.strategy)]
+    return {**grid, path: others or ["spread"]}
 
 
 def _split_values(text: str) -> list[str]:

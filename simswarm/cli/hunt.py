@@ -27,8 +27,9 @@ from simswarm.cli.exits import (
 )
 from simswarm.cli.progress import format_time_left, show_spinner
 from simswarm.cli.run import build_overrides, parse_duration_option
-from simswarm.cli.show import print_file_warnings
+from simswarm.cli.show import format_run_command, print_file_warnings
 from simswarm.cli.state import print_detail, print_json, print_status, print_text, state, warn
+from simswarm.cli.strategy import STRATEGY, apply_strategy_option, format_strategy_option
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import check_outputs, make_subfolder
@@ -147,6 +148,7 @@ def hunt(
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    strategy: STRATEGY = None,
     between: BETWEEN = None,
     keep_quorum: KEEP_QUORUM = True,
     shrink_for: SHRINK_FOR = "30s",
@@ -175,7 +177,7 @@ def hunt(
         _list_mutants()
         return
     file_options: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
-    file_options |= {"--between": between, "--no-quorum": not keep_quorum}
+    file_options |= {"--between": between, "--no-quorum": not keep_quorum, "--strategy": strategy}
     if mutant:
         _require_known_mutant(mutant)
     if file is None:
@@ -187,7 +189,7 @@ def hunt(
         if mutant:
             raise InvalidUsage(f"--mutant {mutant} only applies to a hunt without FILE")
         settings = build_overrides(set, env, env_file)
-        swarm = _build_swarm_target(file, profile, settings, between, keep_quorum, out)
+        swarm = _build_swarm_target(file, profile, settings, strategy, between, keep_quorum, out)
         target = replace(
             swarm, shrink_seconds=parse_duration_option(shrink_for, "--shrink-for") / 1e9
         )
@@ -238,12 +240,14 @@ def _build_swarm_target(
     file: str,
     profile: str,
     settings: dict[str, Any],
+    strategy: str | None,
     between: str | None,
     keep_quorum: bool,
     out: Path | None,
 ) -> SwarmTarget:
     """Return the fuzzing target for a scenario file, after running it without injected faults."""
     from simswarm.hunt.swarm.target import PROFILES, SwarmTarget
+    from simswarm.runner.user_function import pack_strategy
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -261,9 +265,11 @@ def _build_swarm_target(
             f"--between {between}: {file} ends at {format_duration(scenario.until)}, so later "
             "faults wouldn't happen; choose an earlier window, or extend the run with --set until=…"
         )
+    scenario = apply_strategy_option(scenario, strategy)
+    packed = None if strategy is None else pack_strategy(scenario.cluster.strategy)
     recovery = _run_without_faults(scenario, file)
     text = format_locked_scenario(scenario)
-    return SwarmTarget(text, profile, keep_quorum, window, recovery=recovery)
+    return SwarmTarget(text, profile, keep_quorum, window, recovery=recovery, strategy=packed)
 
 
 def _run_without_faults(scenario: Scenario, file: str) -> tuple[str, ...]:
@@ -282,9 +288,10 @@ def _run_without_faults(scenario: Scenario, file: str) -> tuple[str, ...]:
     outcome = run_scenario(scenario)
     failure = outcome.failure
     if failure is not None and failure.kind == "expectation":
+        again = format_run_command(file, *format_strategy_option(scenario.cluster.strategy))
         raise InvalidUsage(
             f"{file} fails even without injected faults ({failure.name}: {failure.message}); "
-            f"reproduce it with: simswarm run {file}"
+            f"reproduce it with: {again}"
         )
     # The hunt itself accepts failed commands, because its random faults can break any of them.
     for premise in outcome.run.unmet_premises if outcome.run else ():

@@ -44,6 +44,7 @@ from simswarm.cli.state import (
     state,
     warn,
 )
+from simswarm.cli.strategy import STRATEGY, apply_strategy_option, format_strategy_option
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import MissingExtra, is_installed, needed_by
 
@@ -121,7 +122,12 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
     @handle_errors
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
+        from simswarm.swarm.base.errors import (
+            ScenarioError,
+            SimswarmError,
+            StrategyError,
+            Unavailable,
+        )
         from simswarm.worlds.live.interrupts import raise_on_first_interrupt_only
 
         try:
@@ -129,7 +135,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
                 raise Unavailable("live swarms need Linux or macOS")
             with raise_on_first_interrupt_only():
                 command(*args, **kwargs)
-        except ScenarioError:
+        except (ScenarioError, StrategyError):
             raise
         except SimswarmError as error:
             message = f"refused: {error.message}"
@@ -275,11 +281,16 @@ def build_live_options(
 
 
 def check_before_run(
-    file: str, settings: dict[str, Any], options: LiveOptions, folder: StateFolder | None = None
+    file: str,
+    settings: dict[str, Any],
+    options: LiveOptions,
+    folder: StateFolder | None = None,
+    strategy: str | None = None,
 ) -> tuple[Scenario, list[Problem]]:
     """Load a scenario, and check that a live swarm can run it and can use its images.
 
-    If a swarm is running in `folder`, the images are checked for its machines.
+    If a swarm is running in `folder`, the images are checked for its machines. `strategy` is the
+    argument of `--strategy`.
 
     Raises:
         ScenarioErrors: The scenario is invalid, or uses unsupported features.
@@ -287,7 +298,7 @@ def check_before_run(
     from simswarm.live.docker_swarm.ipvs import check_without_ipvs
     from simswarm.live.support import check_live_support
 
-    reading = _read_live_scenario(file, settings)
+    reading = _read_live_scenario(file, settings, strategy)
     has_image = _make_image_lookup(reading.scenario, options, folder)
     scenario, problems = reading.scenario, check_live_support(reading, options, has_image)
     if options.kind != "docker" or any(problem.is_error for problem in problems):
@@ -298,7 +309,9 @@ def check_before_run(
     return scenario, problems
 
 
-def _read_live_scenario(file: str, settings: dict[str, Any]) -> Reading:
+def _read_live_scenario(
+    file: str, settings: dict[str, Any], strategy: str | None = None
+) -> Reading:
     from simswarm.runner.runner import require_supported_scenario
     from simswarm.scenario.loading.load import read_scenario, require_valid
     from simswarm.scenario.shipped import find_scenario
@@ -309,6 +322,7 @@ def _read_live_scenario(file: str, settings: dict[str, Any]) -> Reading:
         # These errors may quote real values, unlike those that a simulation reports.
         require_valid(*read_scenario(source, settings))
     reading = require_valid(found, problems)
+    reading = reading._replace(scenario=apply_strategy_option(reading.scenario, strategy))
     require_supported_scenario(reading.scenario)
     return reading
 
@@ -584,6 +598,7 @@ def run(
     swarm: SWARM = "simswarm",
     on: ON = "",
     engine: ENGINE = "docker",
+    strategy: STRATEGY = None,
     until: UNTIL = None,
     out: OUT = None,
     trace: TRACE = None,
@@ -609,7 +624,7 @@ def run(
         keep=keep
     )
     folder = _get_state_directory(name, dir)
-    scenario, problems = check_before_run(file, settings, options, folder)
+    scenario, problems = check_before_run(file, settings, options, folder, strategy)
     _exit_if_unsupported(problems)
     check_run_outputs(out, trace)
     end = None if until is None else parse_duration_option(until, "--until")
@@ -620,6 +635,7 @@ def run(
     again += ["--allow-privileges"] if allow_privileges else []
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
     arguments = build_rerun_arguments(file, [*(set or ()), *ending], env, env_file)
+    arguments += format_strategy_option(scenario.cluster.strategy)
     stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
     try:
         with show_simulation_progress("ran") as progress:
@@ -699,7 +715,8 @@ def _report_run(
         print_status(f"  note  {unsaved}", style="bold red")
     else:
         print_detail(f"  trace     simswarm trace {path}", wrap=False)
-        if finished_run.result["live"]["engine"] != "none":
+        is_spread = finished_run.scenario.cluster.strategy.is_spread  # `validate` needs it.
+        if is_spread and finished_run.result["live"]["engine"] != "none":
             print_detail(
                 f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}",
                 wrap=False,

@@ -52,11 +52,11 @@ def shrink(
         encode_counterexample,
         format_header_comment,
         format_necessity,
+        format_rerun_command,
         list_caveats,
         save_counterexample,
         track_shrinking_progress,
     )
-    from simswarm.cli.show import format_run_command
     from simswarm.runner.results.journal import compute_short_id
 
     opened = open_bundle(bundle)
@@ -94,7 +94,7 @@ def shrink(
             {"verdict": "shrunk", **encode_counterexample(counterexample, saved), "scenario": text}
         )
     if saved is not None:
-        print_status(f"again  {format_run_command(saved)}")
+        print_status(f"again  {format_rerun_command(counterexample, saved)}")
     elif out is not None:
         raise InvalidUsage(f"the scenario was printed, but not saved as {out}")
     raise typer.Exit(OK)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -12,6 +13,7 @@ from simswarm.cli.state import warn
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
+    from simswarm.swarm.model.strategies import Strategy
 
 STRATEGY = Annotated[
     str | None,
@@ -77,3 +79,11 @@ def warn_if_function_differs(bundle: Bundle, scenario: Scenario, digest: str) ->
     strategy = scenario.cluster.strategy
     if strategy.is_custom and "live" not in bundle.result and digest != bundle.result.get("digest"):
         warn(f"warning: this is not the saved run: has {strategy.name} changed, or is it impure?")
+
+
+def format_strategy_option(strategy: Strategy) -> list[str]:
+    """Return the arguments that pass a strategy again; none unless `--strategy` has loaded it."""
+    if not strategy.source:
+        return []
+    source, here = Path(strategy.source), Path.cwd()
+    return ["--strategy", str(source.relative_to(here) if source.is_relative_to(here) else source)]

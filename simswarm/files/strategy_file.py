@@ -5,6 +5,7 @@ Invariant: the argument comes from the user's command line, never from a scenari
 
 from __future__ import annotations
 
+import linecache
 import sys
 from pathlib import Path
 from types import ModuleType
@@ -15,11 +16,29 @@ from simswarm.swarm.base.errors import StrategyError
 from simswarm.swarm.model.strategies import BUILT_IN, Strategy
 
 
-def load_strategy(source: str) -> Strategy:
+def read_strategy_file(source: str) -> bytes:
+    """Return the content of the file of `FILE:FUNCTION`.
+
+    Raises:
+        StrategyError: The file can't be read.
+    """
+    file = source.rpartition(":")[0]
+    try:
+        with open_file(Path(file).absolute()) as opened:
+            return opened.read()
+    except OSError as error:
+        raise StrategyError(f"--strategy {source}: can't read {file}: {error.strerror}") from None
+
+
+def load_strategy(source: str, text: bytes | None = None) -> Strategy:
     """Execute the Python file of `FILE:FUNCTION`, and return its function as a strategy.
 
     The file can import the modules in its directory. It isn't importable itself, so its functions
     are sent to worker processes by value.
+
+    Args:
+        source: `FILE:FUNCTION`.
+        text: The file's content, in a process that can't read the file.
 
     Raises:
         StrategyError: The file can't be read, raises an exception, or has no such function.
@@ -31,11 +50,11 @@ def load_strategy(source: str) -> Strategy:
     if not file or not name.isidentifier():
         raise StrategyError(f"{option}: expected FILE:FUNCTION, such as mine.py:tightest_fit")
     path = Path(file).absolute()
-    try:
-        with open_file(path) as opened:
-            text = opened.read()
-    except OSError as error:
-        raise StrategyError(f"{option}: can't read {file}: {error.strerror}") from None
+    if text is None:
+        text = read_strategy_file(source)
+    else:  # Tracebacks take their lines from this cache.
+        lines = text.decode(errors="replace").split("\n")
+        linecache.cache[str(path)] = (len(text), None, [f"{line}\n" for line in lines], str(path))
     if str(path.parent) not in sys.path:
         sys.path.append(str(path.parent))
     module = ModuleType("__strategy__")

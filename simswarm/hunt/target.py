@@ -28,6 +28,7 @@ from simswarm.hunt.raft.states import PROBES
 from simswarm.hunt.shrinker import BUDGET, Limit
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.strategies import SPREAD, Strategy
 
 OnText = Callable[[str, int], None]
 """Called with the text of every smaller file, and the number of runs so far."""
@@ -61,6 +62,8 @@ class Counterexample:
     """True if shrinking has left no fault."""
     has_original_setup: bool = False
     """True if only events and expectations were reduced, for lack of a passing control run."""
+    strategy: Strategy = SPREAD
+    """The placement strategy. Of a user's function, `text` has only the name."""
     finding: Finding | None = None
     """The plan, in a managers-only hunt."""
     found: Plan | None = None

@@ -32,6 +32,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop_invariants
 from simswarm.check.raft.safety import WAL, TrackedLog, decode_record_headers
+from simswarm.files.strategy_file import read_strategy_file
 from simswarm.live.bind_mounts import list_node_directories
 from simswarm.live.docker_swarm.limits import NOT_OBSERVABLE, restrict_to_observable
 from simswarm.live.docker_swarm.polling import PERIOD
@@ -63,6 +64,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
+from simswarm.worlds.live.control import StrategyFile
 from simswarm.worlds.live.guest.commands import MakeDirectories
 from simswarm.worlds.live.watch import RaftActivity, RaftBootEvent, RaftStepEvent, RaftWriteEvent
 from simswarm.worlds.sim.world import World
@@ -473,6 +475,12 @@ def _build_stopped_error(state: StateFolder, node: str) -> FailedPrecondition:
     )
 
 
+def build_strategy_file(cluster: Cluster) -> StrategyFile | None:
+    """Return the code of the function that `--strategy` has loaded, or None if there is none."""
+    source = cluster.strategy.source
+    return StrategyFile(source, read_strategy_file(source)) if source else None
+
+
 def take_over_live_swarm(
     state: StateFolder, cluster: Cluster, options: LiveOptions
 ) -> AnyLiveWorld:
@@ -496,6 +504,14 @@ def take_over_live_swarm(
     if record.engine == "docker":
         cluster = cluster.model_copy(update={"gossip": True})
     found = [config.node for config in record.nodes]
+    wanted = replace(cluster.strategy, function=None)
+    is_other_code = record.strategy != build_strategy_file(cluster)
+    if is_other_code or any(config.strategy != wanted for config in found):
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' was started with a different placement strategy: "
+            f"use another --name, or remove it with {state.down_command}"
+        )
+    cluster = cluster.model_copy(update={"strategy": wanted})
     difference = _describe_mismatch(found, build_node_configs(cluster))
     if difference:
         raise FailedPrecondition(

@@ -19,6 +19,7 @@ from simswarm.live.options import LiveOptions
 from simswarm.live.runner import (
     AnyLiveWorld,
     InterruptedRun,
+    build_strategy_file,
     create_live_runner,
     take_over_live_swarm,
 )
@@ -57,6 +58,7 @@ def run_live(
 
     Raises:
         FailedPrecondition: the directory's swarm doesn't match the scenario.
+        StrategyError: the user's placement function has failed on a node.
         Unavailable, FormationFailed: the swarm does not come up.
         InterruptedRun: Ctrl-C; it contains the run so far.
     """
@@ -159,6 +161,8 @@ def start_swarm(
         if isinstance(world, DockerWorld):
             names = collect_names(scenario).nodes
             world.describe_hosts([build_joining_config(scenario.cluster, name) for name in names])
+        else:
+            world.set_strategy_file(build_strategy_file(scenario.cluster))
         if world.fleet is not None:
             running = world.start_engines()
             note = describe_version_mismatch(scenario.cluster.engine, running)

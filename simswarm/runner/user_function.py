@@ -23,8 +23,10 @@ from typing import Any
 
 import cloudpickle
 
+from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.strategies import Strategy
 
 
 class PackedFunction(Value, frozen=True):
@@ -71,6 +73,35 @@ def pack_function(function: Callable[..., Any], label: str) -> PackedFunction:
             "create such objects inside the function"
         ) from error
     return PackedFunction(label, pickled, sha256(stable).hexdigest())
+
+
+class PackedStrategy(Value, frozen=True):
+    """A placement strategy as a plain value, which any executor can send as part of a job."""
+
+    strategy: Strategy
+    """The strategy without its function."""
+    function: PackedFunction | None
+
+    @property
+    def identity(self) -> str:
+        """A text for journals that changes whenever the strategy's code does."""
+        return self.strategy.name if self.function is None else self.function.fingerprint
+
+    def load(self) -> Strategy:
+        """Return the strategy with a new copy of its function, which no earlier run has called."""
+        return replace(self.strategy, function=self.function and self.function.load())
+
+
+def pack_strategy(strategy: Strategy) -> PackedStrategy:
+    """Pack a strategy with its function, if it has one. See `pack_function`."""
+    function, label = strategy.function, f"the strategy {strategy.name}"
+    packed = None if function is None else pack_function(function, label)
+    return PackedStrategy(replace(strategy, function=None), packed)
+
+
+def attach_strategy(scenario: Scenario, packed: PackedStrategy | None) -> Scenario:
+    """Return the scenario for one run with this strategy; with None, it keeps its own."""
+    return scenario if packed is None else scenario.with_strategy(packed.load())
 
 
 @contextmanager

@@ -12,9 +12,10 @@ from typing import Any, TypeAlias
 import numpy as np
 
 from simswarm.analysis.sweep.job import run_job
+from simswarm.analysis.sweep.strategies import find_strategy_path
 from simswarm.analysis.sweep.sweep import Plan, Sweep, plan
 from simswarm.analysis.sweep.table import Table
-from simswarm.api import resolve_scenario
+from simswarm.api import resolve_scenario, resolve_strategy
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
 from simswarm.runner.executor import Workers, connect_to_dask, create_process_pool, get_job_result
@@ -28,6 +29,7 @@ from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.model.strategies import StrategyFunction
 
 Measure: TypeAlias = str | Callable[[Run], Any] | Mapping[str, Callable[[Run], Any]]
 
@@ -40,6 +42,7 @@ def sweep(
     *,
     measure: Measure | Iterable[Measure] | None = None,
     set: Mapping[str, Any] | None = None,
+    strategy: str | StrategyFunction | None = None,
     jobs: int | None = None,
     scheduler: str | None = None,
     out: str | Path | None = None,
@@ -56,12 +59,15 @@ def sweep(
             `40` means seeds 1 to 40. If the scenario has no `sweep` section, the default is 1 to
             100.
         grid: The values to test for each setting, by path: `{"cluster.managers": [3, 5, 7]}`.
+            The values of `cluster.strategy` can be functions. Their column shows each one's name,
+            followed by its position in the list if the name isn't unique.
         measure: The metrics to collect: names or kinds of expectations, the counts
             `leader_changes`, `term` and `tasks`, functions, or a list that combines them.
             `{NAME: function}` calls the function with each finished `Run`, in a worker process. It
             returns a number, or None if the run has no value. The default is every expectation that
             measures a duration.
         set: Settings to override in all runs, by path, as with `--set`.
+        strategy: The placement strategy of all runs, as for `simswarm.run`.
         jobs: The number of worker processes. The default is one per core.
         scheduler: The address of a Dask scheduler, whose workers replace the local processes.
         out: A directory for the files that `simswarm sweep --out` writes. An interrupted sweep
@@ -72,6 +78,7 @@ def sweep(
 
     Raises:
         ScenarioError: The scenario, a grid value or a measure is invalid, or a function failed.
+        StrategyError: A strategy raised an exception, or didn't return one of the nodes.
         ValueError: `seeds` or `jobs` is invalid, or a grid path has no list of distinct values.
         FailedPrecondition: `out` contains a different sweep, a function can't be pickled, or
             there are no workers.
@@ -93,6 +100,9 @@ def sweep(
     if jobs is not None and jobs < 1:
         raise ValueError(f"jobs: expected at least 1, found {jobs}")
     scenario = resolve_scenario(source, set)
+    chosen = None if strategy is None else resolve_strategy(strategy)
+    if chosen is not None:
+        scenario = scenario.with_strategy(chosen)
     require_supported_scenario(scenario)
     names, functions = (None, {}) if measure is None else _parse_measures(measure)
     planned = plan(
@@ -101,6 +111,7 @@ def sweep(
         None if grid is None else _parse_grid(scenario, grid),
         names,
         functions,
+        chosen,
     )
     for note in planned.notes:
         warnings.warn(note, stacklevel=2)
@@ -187,8 +198,15 @@ def _parse_seeds(value: int | str | Iterable[int]) -> list[int]:
 def _parse_grid(scenario: Scenario, raw_grid: Mapping[str, Iterable[Any]]) -> dict[str, list[Any]]:
     """Return the grid with lists as values, validated in the same way as a grid in a file."""
     grid = {path: _parse_grid_values(path, values) for path, values in raw_grid.items()}
+    written = dict(grid)
+    if path := find_strategy_path(grid):
+        written[path] = [value for value in grid[path] if not callable(value)] or ["spread"]
+    for path, values in written.items():
+        if any(map(callable, values)):
+            raise ValueError(f"grid: '{path}' has a function, but only 'cluster.strategy' can")
+    text = format_locked_scenario(scenario)
     with attribute_errors_to_call("the argument 'grid'"):
-        load_locked_with_overrides(format_locked_scenario(scenario), {"sweep.grid": grid}, Path())
+        load_locked_with_overrides(text, {"sweep.grid": written}, Path())
     return grid
 
 

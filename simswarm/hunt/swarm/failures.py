@@ -24,7 +24,7 @@ from simswarm.runner.bootstrap import FormationFailed
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.errors import ScenarioError, Unsupported
+from simswarm.swarm.base.errors import ScenarioError, StrategyError, Unsupported
 
 FailureKind = Literal["bug", "invariant", "expectation"]
 _FLOW_ERRORS = ("errors", "last_error", "failed_requests")
@@ -130,6 +130,7 @@ def run_scenario(
 
     Raises:
         ScenarioError: the scenario can't be run.
+        StrategyError: the user's placement function is missing or has failed.
         Unsupported: its `x-mutant` is unknown.
     """
     with plant_scenario_bug(scenario):
@@ -137,7 +138,7 @@ def run_scenario(
             run = runner(
                 scenario, digest=digest, planted=scenario.x_mutant, shares_objects=False
             ).run()
-        except (ScenarioError, Unsupported, FormationFailed):
+        except (ScenarioError, StrategyError, Unsupported, FormationFailed):
             raise
         except Exception as error:
             return RunOutcome("fail", (_exception_to_failure(error),))

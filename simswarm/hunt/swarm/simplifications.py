@@ -63,7 +63,7 @@ class FaultFreeControl:
 
     def __init__(self, scenario: Scenario, failure: Failure, play: Play = run_scenario) -> None:
         self._failure = failure
-        self.play = play
+        self._play, self._strategy = play, scenario.cluster.strategy
         self._known: dict[str, bool] = {}
         self._drawn_alone = any(is_generated_event(event) for event in scenario.events)
         self._removed_verbs = FAULTS
@@ -74,6 +74,10 @@ class FaultFreeControl:
         if not self.needs_faults:
             self._drawn_alone, self._removed_verbs = False, ACTIONS
             self.is_usable = self.passes_without_faults(scenario)
+
+    def play(self, scenario: Scenario) -> RunOutcome:
+        """Run a variant with the original's strategy, whose function no scenario text contains."""
+        return self._play(scenario.with_strategy(self._strategy))
 
     def passes_without_faults(self, scenario: Scenario) -> bool:
         """Return True if the originally failing expectation passes once the faults are removed.
@@ -328,7 +332,7 @@ def select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
 ROUNDING_UNITS = (60 * SECOND, 10 * SECOND, 5 * SECOND, SECOND, 100 * MILLISECOND)
 _REQUIRED_KEYS = (
     *("simswarm", "name", "seed", "begin", "until", "events", "expect", "x-mutant"),
-    *("cluster", "managers", "workers", "target", "from", "to"),
+    *("cluster", "managers", "workers", "target", "from", "to", "strategy", "function"),
 )
 """Keys that are never left out."""
 _SIMPLER = {"leader": ("m1",), "disk": ("nothing", "unsynced"), "unsynced": ("nothing",)}

@@ -33,6 +33,7 @@ from simswarm.hunt.swarm.states import FAULT_STATES
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
 from simswarm.runner.faults.expand import draw_faults, with_events
+from simswarm.runner.user_function import PackedStrategy, attach_strategy
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_event_line, format_scenario
@@ -124,6 +125,8 @@ class SwarmTarget:
     """The longest time for shrinking one failure."""
     recovery: tuple[str, ...] = ()
     """The names of the expectations that must hold after the faults (see `recovery.py`)."""
+    strategy: PackedStrategy | None = None
+    """The user's placement function, of which `text` has only the name."""
     chunk: ClassVar[int] = 3
     """The number of seeds per job; a job takes about a second."""
 
@@ -140,7 +143,7 @@ class SwarmTarget:
             "profile": self.profile,
             "keep_quorum": self.keep_quorum,
             "window": list(self.window) if self.window else None,
-        }
+        } | ({} if self.strategy is None else {"strategy": self.strategy.identity})
 
     @property
     def states(self) -> tuple[str, ...]:
@@ -168,7 +171,7 @@ class SwarmTarget:
 
     def scenario(self, seed: int) -> Scenario:
         """Build the scenario for a seed, including its random faults."""
-        scenario = _load_scenario(self.text)
+        scenario = attach_strategy(_load_scenario(self.text), self.strategy)
         named = expand(scenario.model_copy(update={"seed": seed, "sweep": None}), seed)
         return with_events(named, self._draw_faults(named, self.window), "fault")
 
@@ -225,7 +228,7 @@ def shrink_scenario(
     control = FaultFreeControl(scenario, outcome.failure, play)
     shrinker = build_scenario_shrinker(scenario, outcome, control=control, on_best=on_best)
     shrinker.deadline = time.monotonic() + seconds
-    small = shrinker.shrink()
+    small = shrinker.shrink().with_strategy(scenario.cluster.strategy)
     limit = shrinker.reached_limit
     necessary = () if limit == "time" else check_which_events_are_required(shrinker)
     failure = shrinker.result.find_matching_failure(outcome.failure)
@@ -288,4 +291,5 @@ def build_counterexample(
         outcome.digest,
         original_count,
         events,
+        strategy=scenario.cluster.strategy,
     )

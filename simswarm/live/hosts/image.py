@@ -32,6 +32,8 @@ SOURCES = (
     "extras.py",
     "interpreter.py",
     "files/__init__.py",
+    "files/problems.py",
+    "files/strategy_file.py",
     "files/userfiles.py",
     "swarm/**/*.py",
     "worlds/**/*.py",

@@ -40,6 +40,7 @@ from simswarm.worlds.live.node_process import (
     MAX_LINE_BYTES,
     START_FAILED,
     STOPPED,
+    STRATEGY_FAILED,
     TRACE_FAILED,
 )
 from simswarm.worlds.live.sharedkey import Endpoint
@@ -181,9 +182,8 @@ class LiveNode(ABC):
                 reason = f"the node's process exited with code {code}"
         if halted is not None:
             reason = halted.reason
-        return Ending(
-            reason, was_stopped=code == STOPPED, is_trace_incomplete=code in (BUG, TRACE_FAILED)
-        )
+        has_aborted = code in (BUG, TRACE_FAILED, STRATEGY_FAILED)
+        return Ending(reason, was_stopped=code == STOPPED, is_trace_incomplete=has_aborted)
 
     def _on_exit(self) -> None:
         self.up = self.paused = self.booted = False

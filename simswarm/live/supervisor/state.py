@@ -11,9 +11,9 @@
 Invariants:
     I1. `swarm.json`, with the label of all containers, is on disk before anything starts.
     I2. The directory may have come with a third-party project, so nothing in it is trusted before
-        `load` has checked that it was created here. `swarm.json` holds no paths or process ids.
-        The label is a digest of the directory's inode number: a rename keeps it, but a copy, a
-        clone or a forgery can't have the label of another swarm.
+        `load` has checked that it was created here. `swarm.json` holds no process ids, and no
+        paths that are opened. The label is a digest of the directory's inode number: a rename keeps
+        it, but a copy, a clone or a forgery can't have the label of another swarm.
     I3. The journal is only for debugging. A full disk drops lines, but nothing depends on them.
     I4. Only one supervisor at a time starts and ends processes. It holds the directory's lock,
         which the system releases when the supervisor dies.
@@ -45,7 +45,7 @@ from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
-from simswarm.worlds.live.control import ProcessConfig
+from simswarm.worlds.live.control import ProcessConfig, StrategyFile
 from simswarm.worlds.live.node_process import DISK_FOLDER, STOPPED_FILE, TRACE_FILE
 
 DEFAULT_ROOT = Path(".simswarm/live")
@@ -86,6 +86,8 @@ class SwarmRecord(Value, frozen=True, array_like=False):
     """The Docker Engine version of the hosts; empty with `--engine none`."""
     secrets: tuple[tuple[int, str], ...] = ()
     """The lengths and fingerprints of the scenarios' secrets, which `live watch` must mask."""
+    strategy: StrategyFile | None = None
+    """The user's placement function, which restarted nodes load too."""
 
 
 _encode = msgspec.json.Encoder().encode
@@ -227,7 +229,15 @@ class StateFolder:
         name = node.node.name
         folder = str(self._get_node_directory(name).relative_to(self.path))
         socket = f"sockets/{name}.sock"
-        return ProcessConfig(record.label, node.node, folder, socket, record.engine, node.level)
+        return ProcessConfig(
+            record.label,
+            node.node,
+            folder,
+            socket,
+            record.engine,
+            node.level,
+            strategy=record.strategy,
+        )
 
     def _get_node_directory(self, name: str) -> Path:
         if not NODE_NAME.fullmatch(name):

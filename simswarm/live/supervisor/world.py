@@ -28,7 +28,7 @@ from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.restarts import Restarts
 from simswarm.live.supervisor.state import NodeRecord, StateFolder
 from simswarm.swarm.base.effects import Reply
-from simswarm.swarm.base.errors import Unavailable, describe_os_error
+from simswarm.swarm.base.errors import StrategyError, Unavailable, describe_os_error
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
@@ -37,6 +37,7 @@ from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.worlds.live.control import (
     AllowPrivileges,
     CallResponse,
+    Halted,
     Links,
     Listening,
     Moved,
@@ -44,10 +45,11 @@ from simswarm.worlds.live.control import (
     Report,
     Start,
     Stop,
+    StrategyFile,
 )
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
 from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program
-from simswarm.worlds.live.node_process import DISK_FOLDER
+from simswarm.worlds.live.node_process import DISK_FOLDER, STRATEGY_FAILED
 from simswarm.worlds.live.traces import Watermark
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
@@ -77,13 +79,17 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
+    def set_strategy_file(self, file: StrategyFile | None) -> None:
+        """Set the code of the placement function for the nodes that are added from now on."""
+        self._update_swarm_record(strategy=file)
+
     def add(self, config: NodeConfig, identity: bytes = b"") -> LiveNode:
         """Add a new node that isn't booted yet.
 
         `identity` is the record of the identity file, for a node that has its certificates already
         (`node/credentials.py`).
         """
-        node = NodeRecord(self._enable_gossip_if_needed(config), self._level)
+        node = NodeRecord(self._adapt_config(config), self._level)
         process = self.state.build_process_config(self.record, node)
         self.state.node(config.name)
         if identity:
@@ -94,15 +100,17 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
     def _set_config(self, config: NodeConfig) -> None:
         host = self.host(config.name)
-        host.use(replace(host.process_config, node=self._enable_gossip_if_needed(config)))
+        host.use(replace(host.process_config, node=self._adapt_config(config)))
         configs = [host.process_config for host in self.hosts.values()]
         self._update_swarm_record(
             nodes=tuple(NodeRecord(config.node, config.level) for config in configs)
         )
 
-    def _enable_gossip_if_needed(self, config: NodeConfig) -> NodeConfig:
-        """Turn gossip on if containers are real, because published ports need it."""
-        return replace(config, gossip=config.gossip or self.record.engine == "docker")
+    def _adapt_config(self, config: NodeConfig) -> NodeConfig:
+        """Return the settings for a node's process, which loads a placement function itself."""
+        # The published ports of real containers need gossip.
+        gossip = config.gossip or self.record.engine == "docker"
+        return replace(config, gossip=gossip, strategy=replace(config.strategy, function=None))
 
     def _register_node(self, config: ProcessConfig) -> LiveNode:
         node: LiveNode
@@ -255,6 +263,8 @@ class LiveWorld(RealTimeWorld[LiveNode]):
                         self._engine_start + time.monotonic_ns() - host.started_at
                     )
                 self._start_listening_nodes()
+            case Halted(reason, code) if code == STRATEGY_FAILED:
+                self._failure = self._failure or StrategyError(reason)
             case CallResponse(id, frame, last):
                 # After the observations that led to it.
                 self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
@@ -319,6 +329,8 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
     def _on_unexpected_process_exit(self, host: LiveNode, ending: Ending) -> None:
         """Handle a node process exit that the supervisor didn't cause."""
+        if self._failure is not None:  # The process may have reported it just before its exit.
+            raise self._failure
         while self._follower.read_node_trace(host):
             pass
         if self._recorder.origin is None:

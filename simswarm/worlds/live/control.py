@@ -25,6 +25,14 @@ Endpoints = tuple[tuple[Address, Endpoint], ...]
 """The host and port of each node, sorted by name."""
 
 
+class StrategyFile(Value, frozen=True):
+    """A user's placement function as source code, because a host has its own version of Python."""
+
+    source: str
+    """`FILE:FUNCTION`, on the user's machine."""
+    text: bytes
+
+
 class ProcessConfig(Value, frozen=True):
     """The configuration of a node process (`nodes/NAME/config.json`)."""
 
@@ -47,6 +55,8 @@ class ProcessConfig(Value, frozen=True):
     """The address on which the node listens; port 0 selects a free port."""
     gossip_port: int = 0
     """A separate TCP port for gossip in a host container, so firewall rules can match it."""
+    strategy: StrategyFile | None = None
+    """The code of the function that `node.strategy` names."""
 
 
 class Start(Value, frozen=True, tag="start"):

@@ -4,7 +4,8 @@
           ──> Start(endpoints) ──> boot from disk ──> runs until Stop, Halt or a signal
 
 Exit codes: 0 stopped gracefully · 3 the node halted itself · 2 it could not start · 70 a bug (the
-traceback is in the node's log) · 74 the trace could not be written.
+traceback is in the node's log) · 74 the trace could not be written · 78 the user's placement
+function failed.
 
 Invariants:
     I1. A process runs one node for one boot; the next boot uses a new process.
@@ -33,14 +34,22 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from simswarm.extras import needed_by
+from simswarm.files.strategy_file import load_strategy
 from simswarm.files.userfiles import open_for_append, remove_file
 from simswarm.swarm.base.effects import Effect, Field, Identity
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
+from simswarm.swarm.base.errors import (
+    RemoteProtocolError,
+    SimswarmError,
+    StrategyError,
+    describe_os_error,
+)
 from simswarm.swarm.base.time import Instant, Now
 from simswarm.swarm.base.trace_schema import FULL_ONLY, check_fields
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.strategies import Strategy
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.store import Change, Store
 from simswarm.worlds.live.background import spawn
@@ -60,6 +69,7 @@ from simswarm.worlds.live.control import (
     Report,
     Start,
     Stop,
+    StrategyFile,
     decode_command,
     decode_config,
     encode_line,
@@ -90,7 +100,7 @@ MAX_SUPERVISORS = 8
 """The maximum number of control connections; they are closed if idle for `IDLE_SECONDS`."""
 IDLE_SECONDS = 24 * 3600
 MAX_LINE_BYTES = 64 * 1024 * 1024
-STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED = 0, 2, 3, 70, 74
+STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED, STRATEGY_FAILED = 0, 2, 3, 70, 74, 78
 
 
 class NodeProcess:
@@ -185,6 +195,8 @@ class NodeProcess:
         if "socket" in context and isinstance(error, OSError) and error.errno in OUT_OF_DESCRIPTORS:
             self._driver.record_resource_wait("a file descriptor", ACCEPT_AGAIN_SECONDS)
             return  # A listening socket: asyncio accepts again after a second.
+        if isinstance(error, StrategyError):
+            self._abort(STRATEGY_FAILED, error.message)
         reason = str(context.get("message", "failed"))
         if error is not None:
             reason += f": {type(error).__name__}: {error}"
@@ -323,12 +335,22 @@ class NodeProcess:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[RaftRecordingNode, list[Effect]]:
         """Boot the node, and record its Raft activity for the supervisor."""
+        if (file := self._config.strategy) is not None:
+            config = replace(config, strategy=self._load_strategy(file))
         watched, effects = boot_with_raft_recording(
             config, disk, entropy, now, self._on_raft_activity, self._on_manager_started
         )
         if self._config.engine == "docker":
             self._start_networks(watched.node)
         return watched, effects
+
+    def _load_strategy(self, file: StrategyFile) -> Strategy:
+        """Load the user's function on every node, because any of them may become the leader."""
+        try:
+            return load_strategy(file.source, file.text)
+        except StrategyError as error:
+            hint = "a host gets only this file: use only Python's standard library in it"
+            self._abort(STRATEGY_FAILED, f"{self._config.node.name}: {error.message}\n{hint}")
 
     def _start_networks(self, node: Node) -> None:
         """Set up the host's overlay networks from the node's gossip tables, for its containers."""
