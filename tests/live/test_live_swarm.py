@@ -31,6 +31,7 @@ from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.support import check_live_support
+from simswarm.runner.results import schema
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.worlds.live.guest.commands import KeepRunning
@@ -334,6 +335,7 @@ until: 1h
 
 def assert_undecided(supervisor: Supervisor, reason: str) -> None:
     result = supervisor.result
+    assert msgspec.convert(result, schema.Result) == result
     assert result["verdict"] == "undecided"
     assert [expectation["verdict"] for expectation in result["expectations"]] == ["undecided"]
     assert reason in result["live"]["undecided"]
