@@ -57,11 +57,13 @@ class Canvas:
 
     def choose_line_style(self, number: int) -> tuple[str, str]:
         """Return the colour and dash pattern of the n-th line; call this once for each line."""
+        from matplotlib.colors import to_hex
+
         colour, dash = get_line_style(number)
         if not self.is_own_figure:
             # Matplotlib has no public way to take the next colour of a cycle, except to draw.
             (line,) = self.axes.plot([], [])
-            colour = line.get_color()
+            colour = to_hex(line.get_color())
             line.remove()
         return colour, dash
 
@@ -144,7 +146,7 @@ def _find_cell(axes: Axes) -> Bbox | None:
 
     if (spec := axes.get_subplotspec()) is None or spec.get_topmost_subplotspec() != spec:
         return None
-    _, tops, _, rights = spec.get_gridspec().get_grid_positions(axes.figure)
+    _, tops, _, rights = spec.get_gridspec().get_grid_positions(axes.figure.figure)
     xs, ys = [0, *rights[:-1], 1], [1, *tops[1:], 0]
     columns, rows = spec.colspan, spec.rowspan
     cell = Bbox.from_extents(xs[columns.start], ys[rows.stop], xs[columns.stop], ys[rows.start])
@@ -183,7 +185,7 @@ def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
         frameon=False,
         loc="upper left",
         bbox_to_anchor=(0, 0),
-        bbox_transform=offset_copy(axes.transAxes, axes.figure, -left, -below, "points"),
+        bbox_transform=offset_copy(axes.transAxes, axes.figure.figure, -left, -below, "points"),
         borderpad=0,
         borderaxespad=0,
         labelspacing=0.2,
@@ -199,7 +201,7 @@ def _shrink_into(axes: Axes, cell: Bbox) -> None:
     """Make room for the text inside the cell, as a layout engine would, but move no other axes."""
     from matplotlib.transforms import Bbox
 
-    box, used = axes.bbox, axes.get_tightbbox()
+    box, used = axes.bbox, axes.get_tightbbox() or axes.bbox
     left, bottom = max(cell.x0 - used.x0, 0), max(cell.y0 - used.y0, 0)
     if left < box.width and bottom < box.height:
         smaller = Bbox.from_extents(box.x0 + left, box.y0 + bottom, box.x1, box.y1)
