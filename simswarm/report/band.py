@@ -90,10 +90,9 @@ def plot_percentile_band(
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     bottom = 1.15 * min([0.0, *(value for sample in samples for value in sample.reached)])
-    canvas.notes += [
-        LEGEND_TITLE if ax is None else SHORT_LEGEND_TITLE,
-        *build_censoring_notes(samples),
-    ]
+    canvas.notes += (
+        [LEGEND_TITLE, *build_censoring_notes(samples)] if ax is None else [SHORT_LEGEND_TITLE]
+    )
     rows: list[dict[str, Cell]] = []
     note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
@@ -223,10 +222,12 @@ def _draw_medians(
 
 
 def _list_unknown_runs(name: str, curve: Curve) -> list[str]:
-    """Return a note such as `at 5%: 2 runs > 55 s` for each value with such runs."""
+    """Return notes such as `at 5%, 10%: 2 runs > 55 s` about runs without an exact value."""
     prefix = "" if name == ALL_RUNS else f"{name} "
-    unknown = {value: ", ".join(sample.describe_unknown()) for value, sample in curve.items()}
-    return [f"{prefix}at {value}: {text}" for value, text in unknown.items() if text]
+    values: dict[str, list[str]] = {}
+    for value, sample in curve.items():
+        values.setdefault(", ".join(sample.describe_unknown()), []).append(value)
+    return [f"{prefix}at {', '.join(group)}: {text}" for text, group in values.items() if text]
 
 
 def _arrange_notes(
@@ -284,8 +285,13 @@ def _place_on_scale(values: Sequence[str]) -> dict[str, float] | None:
 
     The result is None unless the values are distinct numbers, percentages or durations.
     """
+    # 5% is at 5, as in a table's column, so that the caller can add its own data to the axes.
+    in_percent = all(value.endswith("%") or value == "0" for value in values)
     try:
-        places = {value: _parse_number(value) for value in values}
+        places = {
+            value: _parse_number(value.removesuffix("%") if in_percent else value)
+            for value in values
+        }
     except ValueError:
         return None
     if len(set(places.values())) < len(places):

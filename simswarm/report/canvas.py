@@ -14,6 +14,7 @@ from textwrap import wrap
 from typing import TYPE_CHECKING
 
 from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -44,7 +45,7 @@ class Canvas:
         self.figure = self.axes.figure.figure  # The caller's axes may be in a subfigure.
         self.panels = self.figure.axes if ax is None else [ax]
         self.notes: list[str] = []
-        """The lines of explanation that the legend below the plot begins with."""
+        """The lines of explanation that the legend begins with, the most important first."""
 
     @property
     def width(self) -> float:
@@ -144,8 +145,9 @@ def _find_cell(axes: Axes) -> Bbox | None:
     """
     from matplotlib.transforms import Bbox
 
-    if (spec := axes.get_subplotspec()) is None or spec.get_topmost_subplotspec() != spec:
+    if (own_spec := axes.get_subplotspec()) is None:
         return None
+    spec = own_spec.get_topmost_subplotspec()
     _, tops, _, rights = spec.get_gridspec().get_grid_positions(axes.figure.figure)
     xs, ys = [0, *rights[:-1], 1], [1, *tops[1:], 0]
     columns, rows = spec.colspan, spec.rowspan
@@ -178,7 +180,7 @@ def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
     legend = axes.legend(
         handles,
         [_wrap_to_width(label, width - handle_width, font) for label in labels],
-        title="\n".join(_wrap_to_width(note, width, font) for note in notes),
+        title=_fit_notes(notes, width, axes.bbox.height * 72 / axes.figure.dpi / 3, font),
         title_fontsize=rcParams["legend.title_fontsize"] or font.get_size_in_points(),
         ncols=max(1, int(width / (widest + font.get_size_in_points()))),
         alignment="left",
@@ -199,14 +201,28 @@ def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
 
 def _shrink_into(axes: Axes, cell: Bbox) -> None:
     """Make room for the text inside the cell, as a layout engine would, but move no other axes."""
-    from matplotlib.transforms import Bbox
-
-    box, used = axes.bbox, axes.get_tightbbox() or axes.bbox
+    box, used, spec = axes.bbox, axes.get_tightbbox() or axes.bbox, axes.get_subplotspec()
     left, bottom = max(cell.x0 - used.x0, 0), max(cell.y0 - used.y0, 0)
-    if left < box.width and bottom < box.height:
-        smaller = Bbox.from_extents(box.x0 + left, box.y0 + bottom, box.x1, box.y1)
-        axes.set_position(smaller.transformed(axes.figure.transSubfigure.inverted()))
-        axes.set_in_layout(True)  # `set_position` excludes axes from a later `tight_layout`.
+    if spec is not None and (left or bottom) and left < box.width and bottom < box.height:
+        # Unlike `set_position`, a nested grid survives a later `tight_layout`.
+        widths, heights = (left, box.width - left), (box.height - bottom, bottom)
+        grid = spec.subgridspec(
+            2, 2, wspace=0, hspace=0, width_ratios=widths, height_ratios=heights
+        )
+        axes.set_subplotspec(grid[0, 1])
+
+
+def _fit_notes(notes: Sequence[str], width: float, height: float, font: FontProperties) -> str:
+    """Wrap the first notes into a box of this size in points, and count those that don't fit."""
+    most_lines = max(3, height / (1.2 * font.get_size_in_points()))
+    lines: list[str] = []
+    for number, note in enumerate(notes):
+        wrapped = _wrap_to_width(note, width, font).splitlines()
+        if len(lines) + len(wrapped) > most_lines:
+            omitted = f"{plural(len(notes) - number, 'more note')}: plot without ax="
+            return "\n".join([*lines, _wrap_to_width(omitted, width, font)])
+        lines += wrapped
+    return "\n".join(lines)
 
 
 def _wrap_to_width(text: str, width: float, font: FontProperties) -> str:

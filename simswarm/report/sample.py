@@ -281,6 +281,6 @@ def ecdf(
     axes.set_ylabel("cumulative fraction of runs" if ax is None else "fraction of runs")
     axes.set_ylim(-0.02, 1.02)
     canvas.add_grid()
-    canvas.notes += [*build_censoring_notes(samples.values()), *notes]
+    canvas.notes += [*build_censoring_notes(samples.values()), *notes] if ax is None else notes
     canvas.add_bottom_legend()
     return canvas.finish(("sample", column, "share", "censored"), rows)

@@ -35,8 +35,6 @@ HATCHES = ("", "///", "...")
 MAX_PANELS = 10
 MAX_LISTED = 40
 """The maximum number of events listed below a figure. All events are marked on the axis."""
-MAX_LISTED_ON_AXES = 4
-"""The same for the caller's axes, which can't grow to fit the list."""
 _CHANGES = re.compile(r"\b(service|node) (update|scale|rollback|rm|promote|demote)\b")
 _Counts = list[tuple[float, Counter[str]]]
 """A time series of a service's running containers, counted by image."""
@@ -227,9 +225,8 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
     top.tick_params(labelsize=canvas.get_font_size(8) or rcParams["xtick.labelsize"])
     top.spines["top"].set_visible(False)
     key = [f"({number}) {t:.1f} s: {text}" for number, (t, text) in enumerate(marks, 1)]
-    most = MAX_LISTED if canvas.is_own_figure else MAX_LISTED_ON_AXES
-    if len(key) > most:
-        key[most:] = [f"and {len(key) - most} more"]
+    if len(key) > MAX_LISTED:
+        key[MAX_LISTED:] = [f"and {len(key) - MAX_LISTED} more"]
     if spans:
         key.append("shaded: a fault is in effect")
     if not canvas.is_own_figure:

@@ -69,14 +69,16 @@ def test_the_measure_of_a_function_has_no_unit_and_may_be_negative():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", ["constrained", None])
+@pytest.mark.parametrize("layout", ["constrained", "tight afterwards", None])
 @pytest.mark.parametrize(("shape", "height"), [((1, 2), 2.2), ((2, 1), 4.0)])
 def test_two_panels_fit_one_column_of_a_paper(layout, shape, height):
     with mpl.rc_context({"font.size": 8}):
-        figure = Figure((3.4, height), layout=layout)
+        figure = Figure((3.4, height), layout=layout if layout == "constrained" else None)
         first, second = figure.subplots(*shape)
         build_table().plot(ax=first)
         build_table().plot(by=TICK, ax=second)
+        if layout == "tight afterwards":
+            figure.tight_layout()
         figure.draw_without_rendering()
     legends = [axes.get_legend().get_window_extent() for axes in figure.axes]
     labels = [axis.label for axes in figure.axes for axis in (axes.xaxis, axes.yaxis)]
@@ -113,6 +115,18 @@ def test_a_second_plot_on_the_same_axes_keeps_the_first_visible():
         build_table("gain", scale).plot(by=TICK, ax=axes)
     assert axes.get_ylim()[1] > 300
     assert len({line.get_color() for line in axes.lines}) == 2
+
+
+@pytest.mark.slow
+def test_many_notes_leave_room_for_the_data():
+    axes = Figure((3.4, 3), layout="constrained").subplots()
+    curve = {"1": Sample((1.0,) * 6), "2": Sample((), (55.0,) * 6)}
+    plot_percentile_band("T", "x", "s", {"all": curve}, notes=["a note"] * 20, ax=axes)
+    *shown, last = axes.get_legend().get_title().get_text().splitlines()
+    assert "at 2: 6 runs > 55 s" in shown
+    assert last == f"{20 - shown.count('a note')} more notes: plot without ax="
+    axes.figure.draw_without_rendering()
+    assert axes.get_position().height > 0.4
 
 
 def test_several_axes_are_refused():

@@ -48,8 +48,6 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 MAX_NOTES = 20
-MAX_NOTES_ON_AXES = 3
-"""The number of notes in the legend of the caller's axes, which can't grow to fit more."""
 _MEASURE_ENDINGS = ("", ".censored", ".waited", ".partial")
 
 
@@ -377,13 +375,12 @@ class Table:
         limits = [] if axis.limit is None or limit_varies else [Limit(axis.limit, axis.unit)]
         title = f"{self.name}: {measure}"
         unit = axis.title if ax is None else axis.short_title or axis.title
-        most_notes = MAX_NOTES if ax is None else MAX_NOTES_ON_AXES
         if kind == "ecdf" or (kind is None and by is None):
             paths = [by] if by else self.grid
             groups = _group_rows(self._rows, paths, is_short=ax is not None)
             samples = {label: sample(rows, measure) for label, rows in groups.items()}
             column = "seconds" if axis.symbol == "s" else "value"
-            notes = self._list_legend_notes(paths, most_notes)
+            notes = self._list_legend_notes(paths)
             return self._protect_inputs(
                 ecdf(title, unit, samples, limits, column=column, notes=notes, ax=ax)
             )
@@ -398,7 +395,7 @@ class Table:
         }
         has_unlimited = is_unlimited_at_zero(by) and any("0" in curve for curve in curves.values())
         parameter = f"{by} (0: no limit)" if has_unlimited else by
-        notes = self._list_legend_notes(self.grid, most_notes)
+        notes = self._list_legend_notes(self.grid)
         drawing = plot_percentile_band(
             title,
             parameter,
@@ -411,12 +408,12 @@ class Table:
         )
         return self._protect_inputs(drawing)
 
-    def _list_legend_notes(self, paths: Sequence[str], most: int) -> list[str]:
+    def _list_legend_notes(self, paths: Sequence[str]) -> list[str]:
         notes = self.list_notes(paths)
         if failed := int(np.sum(self["verdict"] == "bug")):
             notes.insert(0, f"without {plural(failed, 'run')} in which simswarm failed")
-        if len(notes) > most:
-            notes[most:] = [f"and {len(notes) - most} more"]
+        if len(notes) > MAX_NOTES:
+            notes[MAX_NOTES:] = [f"and {len(notes) - MAX_NOTES} more"]
         return notes
 
     def _protect_inputs(self, drawing: Drawing) -> Drawing:
