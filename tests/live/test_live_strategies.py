@@ -44,11 +44,14 @@ def test_a_users_function_places_real_containers(machine, capsys):
 
 
 def test_a_restarted_manager_still_has_the_function(capsys):
-    events = "events: [{at: 1s, crash: m1, for: 1s}, {at: 6s, scale: {web: 4}}]"
+    # Which nodes are eligible after a restart depends on timing, but the failure doesn't.
+    code = "def two_slots(task, nodes):\n    assert task.slot <= 2\n    return nodes[0]\n"
+    scale = "{every: {period: 1s, start: 3s}, scale: {web: 3}}"
+    events = f"events: [{{at: 1s, crash: m1, for: 1s}}, {scale}]"
     cluster = SCENARIO.replace("100ms}", "100ms}, node: {boot: 100ms}")
-    write_files(cluster.replace("2s", "8s") + events)
-    _, result = run_live(capsys, *IN_MEMORY, *LAST)
-    assert list_nodes(result) == ["w1"] * 4
+    write_files(cluster.replace("2s", "60s") + events, code)
+    _, result = run_live(capsys, *IN_MEMORY, "--strategy", "mine.py:two_slots")
+    assert "two_slots couldn't place web.3" in result["error"]
 
 
 def test_binpack_reaches_the_managers(capsys):
