@@ -285,8 +285,13 @@ def _place_on_scale(values: Sequence[str]) -> dict[str, float] | None:
 
     The result is None unless the values are distinct numbers, percentages or durations.
     """
+    # 5% is at 5, as in a table's column, so that the caller can add its own data to the axes.
+    in_percent = all(value.endswith("%") or value == "0" for value in values)
     try:
-        places = {value: _parse_number(value) for value in values}
+        places = {
+            value: _parse_number(value.removesuffix("%") if in_percent else value)
+            for value in values
+        }
     except ValueError:
         return None
     if len(set(places.values())) < len(places):

@@ -59,6 +59,11 @@ def test_only_a_value_without_measured_neighbors_gets_a_range_mark():
     assert list_range_marks(figure) == [1]
 
 
+def test_percentages_are_placed_at_their_numbers_in_a_table():
+    (axes,) = draw({"10%": SIX, "0": SIX, "5%": SIX}).figure.axes
+    assert list(axes.get_xticks()) == [0, 5, 10]
+
+
 def test_categories_are_not_joined():
     figure = draw({"w1": SIX, "m1": SIX}).figure
     assert list_range_marks(figure) == [0, 1]

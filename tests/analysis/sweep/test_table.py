@@ -121,7 +121,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
     table = table_of({"10%": [5.0, "never", "never"], "0": [1.0, 2.0, 3.0], "1%": [4.0, "partial"]})
     drawing = table.plot(by="loss")
     (axes,) = drawing.figure.axes
-    assert axes.get_xticks().tolist() == [0, 0.01, 0.1]
+    assert axes.get_xticks().tolist() == [0, 1, 10]
     assert [(row["p10"], row["p50"], row["p90"]) for row in drawing.rows] == [
         (1, 2, 3),
         (4, 4, 4),
