@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -144,5 +145,48 @@ def test_a_leader_crash_delays_the_autoscaler_by_a_command_timeout():
     assert round(failed.get("duration")) == 20
     assert lesson.measure_overload(lesson.crashed) >= baseline + 20
     assert lesson.swarm.services["web"]["running"] == 2
+    assert not any(lesson.attempt.values())
+    assert all(lesson.solved.values())
+
+
+def test_packing_with_replicas_apart_avoids_fragmentation_and_outages():
+    lesson = Notebook("06").run()
+    means, errors = lesson.means, lesson.errors
+    assert set(lesson.table["verdict"]) == {"pass"}
+    services = lesson.run.result["services"].values()
+    assert len(lesson.list_tasks(lesson.run, lesson.END)) == sum(s["replicas"] for s in services)
+    runs = (lesson.run, simswarm.run(lesson.scenario, seed=1))
+    packed, default = ([crash.node for crash in run.trace.records("process.crash")] for run in runs)
+    assert packed == default
+
+    spread, *others = means["waiting tasks"]
+    assert spread > 0.1 > 0.01 > max(others)
+    assert list(means["nodes in use"].sort_values().index) == ["binpack", "pack_apart", "spread"]
+    lost = "tasks lost per crash"
+    assert (means - 2 * errors)[lost].max() < (means + 2 * errors)[lost].min()
+    assert list(means.index[means["outages"] > 0]) == ["binpack"]
+    assert not any(lesson.attempt.values())
+    assert all(lesson.solved.values())
+
+
+def test_a_larger_swarm_converges_later_only_with_packet_loss():
+    lesson = Notebook("07").run()
+    lossless, _, lossy = lesson.medians.T.to_numpy()
+    assert np.ptp(lossless) < 0.05
+    assert list(lossy) == sorted(lossy)
+    assert round(lossy[-1] / lossy[0]) == 2
+
+    in_timeouts = lesson.election_times.div(lesson.election_times.index, axis="index")
+    assert in_timeouts["median"].between(0.95, 1.3).all()
+    assert (in_timeouts["max"] > 2).all()
+    slowest = lesson.election_runs.loc[lesson.election_runs["leader_elected"].idxmax()]
+    settings = {lesson.TIMEOUT: int(slowest[lesson.TIMEOUT])}
+    run = simswarm.run(lesson.ELECTION, int(slowest["seed"]), settings)
+    assert len(find_times(run, "raft.role", role="candidate")) > 1
+
+    assert set(lesson.gossip_runs["verdict"]) == {"pass"}
+    assert lesson.gossip_times["median"].is_monotonic_increasing
+    width = re.search(rb"/MediaBox \[ 0 0 ([\d.]+) ", lesson.PDF.read_bytes())[1]
+    assert float(width) / 72 == pytest.approx(3.4)
     assert not any(lesson.attempt.values())
     assert all(lesson.solved.values())
