@@ -73,6 +73,12 @@ class Canvas:
         if self.is_own_figure:
             self.figure.set_figheight(self.figure.get_figheight() + inches)
 
+    def show_times_until(self, end: float) -> None:
+        """Let the x axis reach from 0 to `end`, or further if an earlier plot on it needs that."""
+        if not self.axes.get_autoscalex_on():  # This includes the axes that share the x axis.
+            end = max(end, self.axes.get_xlim()[1])
+        self.axes.set_xlim(0, end)
+
     def add_grid(self) -> None:
         """Add grid lines to a new figure. The caller's axes keep their style."""
         if self.is_own_figure:

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from simswarm.files.userfiles import (
     open_file,
@@ -35,6 +35,8 @@ _METADATA: dict[str, dict[str, None]] = {
     ".svg": {"Date": None, "Creator": None},
 }
 """For each image format, the metadata to omit because it changes with the time or the version."""
+_SAVE_SETTINGS: Any = {"svg.hashsalt": "simswarm", "pdf.fonttype": 42}
+"""Reproducible IDs, and TrueType fonts, because publishers reject Matplotlib's Type 3 fonts."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -81,7 +83,7 @@ class Drawing:
             if suffix == ".csv":
                 write_csv(path, self.columns, self.rows)
                 continue
-            with replace_atomically(path) as file, rc_context({"svg.hashsalt": "simswarm"}):
+            with replace_atomically(path) as file, rc_context(_SAVE_SETTINGS):
                 self.figure.savefig(file, format=suffix[1:], dpi=dpi, metadata=_METADATA[suffix])
         return paths
 

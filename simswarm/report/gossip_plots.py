@@ -60,7 +60,7 @@ def plot_propagation(
     if len(arrivals) <= MAX_LABELS:
         for count, (delay, node) in enumerate(arrivals, 1):
             axes.annotate(node, (delay, count), (6, -10), textcoords="offset points", fontsize=size)
-    axes.set_xlim(0, max(0.5, 1.2 * arrivals[-1][0]))
+    canvas.show_times_until(max(0.5, 1.2 * arrivals[-1][0]))
     axes.locator_params(axis="y", integer=True)
     axes.set_xlabel("seconds since the change (grey: the run's other changes)")
     axes.set_ylabel("other nodes that have received the change")

@@ -202,8 +202,8 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
         (_to_seconds(fault.start, end), _to_seconds(fault.end, end)) for fault in history.faults
     ]
     marks = build_event_labels(records, history)
+    canvas.show_times_until(end or 1)
     for axes in canvas.panels:
-        axes.set_xlim(0, end or 1)
         for start, stop in spans:
             axes.axvspan(start, stop, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
         instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()

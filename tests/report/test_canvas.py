@@ -158,3 +158,17 @@ def test_the_command_obeys_the_suffix(tmp_path, monkeypatch, capsys):
     assert "--out f.docx: can't save" in capsys.readouterr().err
     assert run(command) == 0
     assert (tmp_path / "shop.v1-topology.png").exists()
+
+
+@pytest.mark.slow
+def test_a_shorter_run_does_not_cut_off_a_longer_one_on_a_shared_axis():
+    upper, lower = Figure().subplots(2, sharex=True)
+    for axes, end in ((upper, 6), (lower, 3)):
+        simswarm.run(SCENARIO, until=end).plot("tasks", ax=axes)
+    assert upper.get_xlim() == (0, 6)
+
+
+@pytest.mark.slow
+def test_a_pdf_has_truetype_fonts(tmp_path):
+    (path,) = build_table().plot().save(tmp_path / "f.pdf")
+    assert b"/Type3" not in path.read_bytes()

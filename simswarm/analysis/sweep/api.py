@@ -62,7 +62,8 @@ def sweep(
             The values of `cluster.strategy` can be functions. Their column shows each one's name,
             followed by its position in the list if the name isn't unique.
         measure: The metrics to collect: names or kinds of expectations, the counts
-            `leader_changes`, `term` and `tasks`, functions, or a list that combines them.
+            `leader_changes` (after time 0), `term` and `tasks` (including replaced ones),
+            functions, or a list that combines them.
             `{NAME: function}` calls the function with each finished `Run`, in a worker process. It
             returns a number, or None if the run has no value. The default is every expectation that
             measures a duration.

@@ -26,7 +26,7 @@ class Node(TypedDict):
     reachability: str | None
     """`reachable` or `unreachable` from the leader; null if the node is not a Raft member."""
     tasks: int
-    """The number of its tasks that haven't ended."""
+    """The number of its tasks that haven't reported an end, even if the node is down."""
     up: bool
     """True if the node is actually running, regardless of `status`."""
     labels: dict[str, str]

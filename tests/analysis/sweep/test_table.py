@@ -128,7 +128,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         (5, None, None),
     ]
     assert [text.get_text() for text in axes.texts] == ["1 partial", "2 runs > 60 s"]
-    assert axes.collections[0].get_paths()[0].vertices.max(axis=0).tolist() == [0.01, 4]
+    assert axes.collections[0].get_paths()[0].vertices.max(axis=0).tolist() == [1, 4]
 
 
 @pytest.mark.parametrize(
