@@ -148,11 +148,11 @@ prediction = {"waiting tasks": "", "nodes in use": "", "tasks lost per crash": "
 # %% [markdown]
 # ## Compare the strategies
 #
-# Each strategy runs with the same 20 seeds, so it faces the same crashes.
+# Each strategy runs with the same 12 seeds, so it faces the same crashes.
 
 # %%
 grid = {"cluster.strategy": ["spread", "binpack", pack_apart]}
-table = simswarm.sweep(scenario, seeds=20, grid=grid, measure=MEASURES)
+table = simswarm.sweep(scenario, seeds=12, grid=grid, measure=MEASURES)
 by_strategy = pd.DataFrame(table).groupby("cluster.strategy", sort=False)[list(MEASURES)]
 means, errors = by_strategy.mean(), by_strategy.sem()
 means.round(2)
@@ -163,7 +163,7 @@ for ax, measure in zip(axes, MEASURES, strict=True):
     ax.barh(means.index, means[measure], xerr=2 * errors[measure])
     ax.set_xlabel(measure)
 axes[0].invert_yaxis()
-figure.suptitle("Means of 20 runs, ± 2 standard errors")
+figure.suptitle("Means of 12 runs, ± 2 standard errors")
 plt.show()
 
 # %% [markdown]

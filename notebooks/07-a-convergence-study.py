@@ -59,7 +59,7 @@ prediction = {"no packet loss": None, "30% packet loss": None}
 
 # %%
 WORKERS, LOSS = "cluster.workers", "events.0.link.loss"
-deploys = simswarm.sweep(DEPLOY, seeds=10, grid={WORKERS: [2, 8, 32], LOSS: ["0%", "10%", "30%"]})
+deploys = simswarm.sweep(DEPLOY, seeds=8, grid={WORKERS: [2, 8, 32], LOSS: ["0%", "10%", "30%"]})
 deploy_runs = pd.DataFrame(deploys)
 medians = deploy_runs.pivot_table("converged", index=WORKERS, columns=LOSS, aggfunc="median")
 medians.round(1)
@@ -93,7 +93,8 @@ election_times.round(1)
 
 # %% [markdown]
 # The median grows in proportion to the timeout, and is close to one timeout, because the earlier of two followers starts the
-# election. The slowest runs take more than two timeouts, because their first campaign fails.
+# election. The slowest runs take more than two timeouts, because their first campaign fails. The fastest can take less than one,
+# because a follower counts whole ticks from the last heartbeat before the crash.
 #
 # ## Gossip on a graph
 #
