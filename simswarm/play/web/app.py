@@ -29,7 +29,15 @@ from simswarm.swarm.base.errors import SimswarmError
 
 MAX_EDITED_BYTES = 1_000_000
 _ASSET_DIRECTORY = Path(__file__).parent / "assets"
-_SCRIPTS = ("connection.js", "console.js", "files.js", "guide.js", "cluster.js", "main.js")
+_SCRIPTS = (
+    "connection.js",
+    "console.js",
+    "files.js",
+    "guide.js",
+    "layers.js",
+    "cluster.js",
+    "main.js",
+)
 _SECURITY_HEADERS = {
     "Cache-Control": "no-store",
     "Cross-Origin-Opener-Policy": "same-origin",

@@ -272,7 +272,7 @@ class TaskPanel {
 class RunView {
   /**
    * `seek(t)` is called when a line of the story is clicked, and `select(name)` when a node gets
-   * the focus. `controls(name)` is called once per node, and returns an element for its card.
+   * the focus. `controls(name)` is called once per node, and returns elements for its card.
    * `label` and `parting`, the time of the first difference, are for one of two compared runs.
    */
   constructor({ seek, select, controls, label = "", parting = null }) {

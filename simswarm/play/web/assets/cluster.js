@@ -40,13 +40,14 @@ function listFaultActions(node, nodes) {
 }
 
 class ClusterPanel {
-  /** `run(command)` runs a button's command, and `onSeek()` is called when `past` has changed. */
+  /** `run(command)` runs a button's command, and `onSeek()` is called when `past` or the layer has changed. */
   constructor({ run, onSeek }) {
     Object.assign(this, { runCommand: run, onSeek, actions: new Map(), now: 0 });
     this.past = null; // the time at which the user is looking back, or null if the view is live
     const seek = (t) => this.lookAt(t);
-    const controls = (name) => this.actions.set(name, html("div", "actions")).get(name);
+    const controls = (name) => [this.layers.createSlot(name), this.actions.set(name, html("div", "actions")).get(name)];
     this.view = new RunView({ seek, controls });
+    this.layers = new LayerView(this.view, () => this.lookAt(this.past));
     this.timeline = new Timeline([this.view], { preview: seek, seek });
     this.timeline.slider.onkeydown = (event) => this.onSliderKey(event);
     byId("cluster").append(this.view.stage, this.timeline.element);
@@ -54,8 +55,10 @@ class ClusterPanel {
     new ResizeObserver(() => this.view.current && reveal(this.view.story, this.view.current)).observe(this.view.story);
   }
 
-  update({ run, now, timers }) {
-    Object.assign(this, { run: run ?? this.run, now, timers });
+  update(update) {
+    const { run, now, timers, lesson } = update;
+    Object.assign(this, { run: run ?? this.run, now, timers, state: update });
+    this.layers.followLesson(lesson);
     this.view.update({ ...this.run, end: now });
     this.timeline.draw((Math.floor(now / AXIS_STEP_MS) + 1) * AXIS_STEP_MS, now);
     this.draw();
@@ -91,6 +94,7 @@ class ClusterPanel {
         return html("button", isLive ? attributes : { ...attributes, disabled: "" }, label);
       }));
     }
+    this.layers.draw({ t: this.past ?? this.now, isLive, nodes, run: this.run, update: this.state });
   }
 
   /** The nodes at the displayed time. */

@@ -108,7 +108,7 @@ class PlaygroundPage {
   /** Enable or disable the controls. The output and the editor stay usable, for copying. */
   setConnected(isConnected) {
     document.body.classList.toggle("disconnected", !isConnected);
-    for (const id of ["pace", "past", "save", "cluster", "guide"]) byId(id).inert = !isConnected;
+    for (const id of ["pace", "layers", "past", "save", "cluster", "guide"]) byId(id).inert = !isConnected;
     if (isConnected) this.showBanner("connection", false);
   }
 
