@@ -243,6 +243,23 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
 
 
 @slow
+def test_a_lesson_has_most_of_its_column_and_keeps_its_step_in_view(tab):
+    lessons = load_shipped_lessons()
+    with served_page(lessons=lessons) as server:
+        server.call("lesson", position=0)
+        for step in lessons[0].steps[:3]:
+            server.run(step.command, step.node)
+        tab.goto(server.url)
+        expect(tab.locator(".lesson-steps .done")).to_have_count(3)
+        story, guide = (tab.locator(part).bounding_box() for part in (".story", "#guide"))
+        assert guide["height"] > 2 * story["height"]
+        assert guide["y"] == pytest.approx(story["y"] + story["height"], abs=1)
+        for width, height in ((1024, 540), (1920, 1080), (800, 600)):
+            tab.set_viewport_size({"width": width, "height": height})
+            expect(tab.locator(".current .try")).to_be_in_viewport(ratio=0.95)
+
+
+@slow
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(tab, server, scheme):
     tab.emulate_media(color_scheme=scheme)

@@ -32,6 +32,7 @@ class Guide {
     this.heading = html("div", "guide-heading");
     this.body = html("div", { class: "guide-body", tabindex: 0, role: "group", "aria-label": "steps" });
     byId("guide").append(this.heading, this.body);
+    new ResizeObserver(() => this.scrollToProgress()).observe(this.body);
   }
 
   /** Show a `LessonState`, or the suggestion and the catalogue if `lesson` is null. */
@@ -65,7 +66,7 @@ class Guide {
       html("ol", "lesson-steps", steps.map((step, n) => this.step(step, n, done))),
       done === steps.length && html("div", "conclusion", html("h3", {}, "Lesson complete"), prose(conclusion),
         next && html("button", { class: "button", onclick: () => this.start(position + 1) }, `Next: ${next.title}`)));
-    this.scrollToProgress(done);
+    this.scrollToProgress();
   }
 
   step({ text, node, command, explanation }, number, done) {
@@ -76,9 +77,11 @@ class Guide {
   }
 
   /** Scroll to the newest explanation, or further if the current step would not be visible. */
-  scrollToProgress(done) {
+  scrollToProgress() {
     const current = this.body.querySelector(".current, .conclusion");
-    const explanation = this.body.querySelectorAll(".done")[done - 1]?.querySelector(".explanation");
+    if (!current) return; // no lesson is open
+    const done = [...this.body.querySelectorAll(".done")].at(-1);
+    const explanation = done?.querySelector(".explanation");
     const margin = 8;
     const first = done ? (explanation ?? current).offsetTop - margin : 0;
     const showingEnd = current.offsetTop + current.offsetHeight + margin - this.body.clientHeight;
