@@ -35,6 +35,8 @@ _SCRIPTS = (
     "files.js",
     "guide.js",
     "layers.js",
+    "gossip.js",
+    "requests.js",
     "cluster.js",
     "main.js",
 )

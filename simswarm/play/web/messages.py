@@ -7,6 +7,7 @@ from typing import Annotated, Literal, TypeAlias
 from msgspec import Meta, Raw, Struct
 
 from simswarm.play.election_timers import ElectionTimer
+from simswarm.swarm.base.values import Labels
 
 MAX_INPUT_LENGTH = 100_000
 """The most characters that may wait in a prompt, such as a pasted here-document."""
@@ -113,6 +114,23 @@ class LessonState(Struct, frozen=True):
     conclusion: str
 
 
+class NodeDetails(Struct, frozen=True):
+    """A machine's present IP address and node labels."""
+
+    name: str
+    address: str
+    labels: Labels
+
+
+class ServiceDetails(Struct, frozen=True):
+    """A service's present ports, and the names of its networks."""
+
+    name: str
+    ports: list[tuple[int, int, str, str]]
+    """The published port, the target port, the protocol and the publish mode."""
+    networks: list[str]
+
+
 class Update(Struct, frozen=True):
     """The response to a `PollRequest`."""
 
@@ -126,6 +144,8 @@ class Update(Struct, frozen=True):
     """The completed share of a running rewind or restart, from 0 to 1."""
     violations: list[str]
     timers: list[ElectionTimer]
+    nodes: list[NodeDetails]
+    services: list[ServiceDetails]
     run_version: int
     run: Raw
     """The data of the viewer's `RunView`, or `null` if the page already has this version."""

@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Callable
 
+from simswarm.play.web.network_history import NetworkHistory
 from simswarm.report.viewer import RunDataBuilder
 from simswarm.serve.session import Session
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -27,6 +28,7 @@ class RunFeed:
         self.json = b"null"
         self._read_clock = read_clock
         self._source: tuple[Session, RunDataBuilder] | None = None
+        self._network = NetworkHistory(has_gossip=False)
         self._built_until: Instant = 0
         self._next_build = 0.0
 
@@ -35,6 +37,7 @@ class RunFeed:
         if self._source is None or self._source[0] is not session:
             # Reading a whole trace after a rewind is slow, but must not delay the next builds.
             self._source = session, RunDataBuilder(session.runner.scenario)
+            self._network = NetworkHistory(has_gossip=session.runner.scenario.cluster.gossip)
             self._build(*self._source)
             return
         builder, start = self._source[1], self._read_clock()
@@ -46,10 +49,13 @@ class RunFeed:
             self._next_build = max(self._next_build, start - CREDIT_SECONDS) + cost / MAX_TIME_SHARE
 
     def _build(self, session: Session, builder: RunDataBuilder) -> None:
-        builder.add(session.world.trace[builder.record_count :])
+        records = session.world.trace[builder.record_count :]
+        builder.add(records)
+        for record in records:
+            self._network.on_record(record)
         self._built_until = session.now
         # The page sets `end` from the clock, so that the passing of time alone is not a change.
-        run = builder.build(session.now) | {"end": None}
+        run = builder.build(session.now) | self._network.build() | {"end": None}
         encoded = json.dumps(run, separators=(",", ":")).encode()
         if encoded != self.json:
             self.version, self.json = self.version + 1, encoded

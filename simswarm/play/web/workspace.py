@@ -12,6 +12,7 @@ from simswarm.play.election_timers import read_election_timers
 from simswarm.play.lessons import Lesson, LessonProgress, start_lesson
 from simswarm.play.playground import Playground
 from simswarm.play.web.console import Console
+from simswarm.play.web.details import read_node_details, read_service_details
 from simswarm.play.web.messages import LessonState, LessonSummary, PollRequest, StepState, Update
 from simswarm.play.web.run_feed import RunFeed
 from simswarm.play.web.transcript import Outbox
@@ -89,6 +90,8 @@ class Workspace:
             replayed=None if replay is None else replay.now / replay.end,
             violations=list_violations(session)[:_SHOWN_VIOLATIONS],
             timers=read_election_timers(session),
+            nodes=read_node_details(session),
+            services=read_service_details(session),
             run_version=self._feed.version,
             run=Raw(b"null" if request.run_version == self._feed.version else self._feed.json),
             consoles=[console.read_state(cursor) for console in self._consoles.values()],

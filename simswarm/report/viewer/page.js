@@ -286,6 +286,7 @@ class RunView {
     this.legend = html("ul", { class: "legend", "aria-label": "legend" });
     this.taskPanel = new TaskPanel(label, () => this.follow(null));
     this.drawn = new WeakMap();
+    this.details = { nodes: new Map(), services: new Map() }; // further texts by name, which a host may set
     this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
       html("h2", {}, "Story"), html("ol"));
     this.stage = html("div", "stage", html("h2", "spoken", "Nodes"), this.graph, this.services, this.sides,
@@ -436,13 +437,15 @@ class RunView {
   }
 
   drawCard(card, node, limit) {
-    if (!markNode(card, node) || !this.isOutdated(card, [node, limit, this.followed?.id])) return;
+    const details = this.details.nodes.get(node?.name);
+    if (!markNode(card, node) || !this.isOutdated(card, [node, limit, this.followed?.id, details])) return;
     const { name, outage, role, status, availability } = node;
     const mistaken = status && Boolean(outage) === (status === "ready");
     updateChildren(card.firstChild,
       html("div", "name", html("h3", {}, name),
         this.zones.has(name) && html("span", "muted zone", `zone ${this.zones.get(name)}`),
         role ? roleBadge(node) : html("span", "muted", node.kind)),
+      details && html("p", { class: "details muted", title: details }, details),
       faultsOf(node).map((fault) => html("p", fault === node.links ? "links" : "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       node.memory && html("p", node.memory.isTight ? "alarm" : "muted", node.memory.text),
@@ -499,6 +502,7 @@ class RunView {
     return html("li", {}, html("span", { class: "task", style: this.hues.get(name) }, name),
       ` ${runningOf(running.length, service)} `,
       versions.length > 0 && `(${versions.join(", ")}) `,
+      this.details.services.get(name) && html("span", "details muted", `${this.details.services.get(name)} `),
       update && html("b", "badge undecided", update));
   }
 

@@ -95,6 +95,8 @@ class SingleRequests:
             port=request.action.port,
             service=outcome.callee or None,
             answerer=outcome.task or None,
+            source=request.action.source,
+            address=outcome.route.address or None,
             target=outcome.route.node or None,
             error=outcome.error or None,
             cause=outcome.root_cause_outcome.cause or None,

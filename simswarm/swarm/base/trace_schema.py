@@ -523,10 +523,10 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "traffic.response",
-            "port service answerer target error cause duration",
+            "port service answerer source address target error cause duration",
             "the request of a `request` event to this node's `port` has ended, `duration` seconds "
-            "after it was sent. `answerer` is the task that accepted it, and `target` is that "
-            "task's node",
+            "after it was sent from the node `source`. `answerer` is the task that accepted it. "
+            "`address` and `target` are the address and the node to which it was routed",
         ),
         Kind(
             "request.failed",

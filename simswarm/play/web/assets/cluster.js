@@ -39,6 +39,17 @@ function listFaultActions(node, nodes) {
   ].filter(Boolean);
 }
 
+/** Return the addresses and labels of the nodes, and the ports and networks of the services, as texts by name. */
+function describeDetails({ nodes = [], services = [] }) {
+  const describePort = ([published, target, protocol, mode]) =>
+    `${mode === "host" ? "host " : ""}port ${published || "*"}→${target}${protocol === "tcp" ? "" : `/${protocol}`}`;
+  return {
+    nodes: new Map(nodes.map(({ name, address, labels }) => [name, [address, ...labels.map((label) => label.join("="))].join(" · ")])),
+    services: new Map(services.map(({ name, ports, networks }) =>
+      [name, [...ports.map(describePort), ...networks.map((network) => `network ${network}`)].map((text) => `· ${text}`).join(" ")])),
+  };
+}
+
 class ClusterPanel {
   /** `run(command)` runs a button's command, and `onSeek()` is called when `past` or the layer has changed. */
   constructor({ run, onSeek }) {
@@ -81,6 +92,7 @@ class ClusterPanel {
 
   draw() {
     const isLive = this.past === null;
+    this.view.details = describeDetails(isLive ? this.state : {}); // they are known only for the present
     this.view.show(this.past ?? this.now);
     this.view.showTimers(isLive ? this.timers : []);
     this.timeline.show(this.past ?? this.now);

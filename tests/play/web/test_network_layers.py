@@ -1,0 +1,108 @@
+"""The gossip and request layers show the simulation's state in a real browser."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from simswarm.play.playground import load_start_scenario
+from simswarm.swarm.gossip.memberlist import MemberState
+from tests.browsers import serious_findings
+from tests.play.web import test_page
+from tests.play.web.served import SERVICE, SWARM
+from tests.play.web.test_page import button, card
+
+browser, tab = test_page.browser, test_page.tab
+pytestmark = pytest.mark.slow
+
+SYMBOLS = {MemberState.DEAD: "✕", MemberState.SUSPECT: "?", MemberState.ALIVE: "✓"}
+
+
+def open_layer(tab, server, name):
+    tab.goto(server.url)
+    button(tab, name).click()
+
+
+def assert_accessible(tab):
+    for scheme in ("light", "dark"):
+        tab.emulate_media(color_scheme=scheme)
+        assert serious_findings(tab) == []
+
+
+def expect_member_lists(tab, server):
+    """Compare each card with the node's member list, and return the states that occur."""
+    states = set()
+    for node in server.playground.nodes:
+        tables = server.playground.session.runner.state.gossip_tables(node)
+        members = [] if tables is None else tables.gossip.members.members.values()
+        others = sorted((peer.address, peer.state) for peer in members if peer.address != node)
+        lines = [
+            f"{symbol} {state.name.lower()}: {', '.join(names)}"
+            for state, symbol in SYMBOLS.items()
+            if (names := [name for name, believed in others if believed is state])
+        ]
+        expect(card(tab, node).locator(".beliefs li")).to_have_text(lines)
+        states |= {state for _, state in others}
+    return states
+
+
+def test_the_cards_show_each_nodes_member_list_also_after_a_rewind(tab, server):
+    server.run(f"{SWARM}\nsleep 5; sim partition node3; sleep 4")
+    open_layer(tab, server, "Gossip")
+    assert expect_member_lists(tab, server) == {MemberState.ALIVE, MemberState.SUSPECT}
+    expect(tab.locator(".layer-caption")).to_contain_text("node3 is suspected by")
+    server.run("sleep 6; sim crash node2")
+    assert MemberState.DEAD in expect_member_lists(tab, server)
+    expect(card(tab, "node2")).to_contain_text("doesn't gossip")
+    assert_accessible(tab)
+    server.run("sim rewind --to 3s")
+    assert expect_member_lists(tab, server) == {MemberState.ALIVE}
+
+
+def test_the_gossip_layer_says_that_gossip_is_off(tab, monkeypatch, request):
+    scenario = load_start_scenario(settings={"cluster.gossip": False, "cluster.requests": False})
+    monkeypatch.setattr("tests.play.web.served.load_start_scenario", lambda **_: scenario)
+    open_layer(tab, request.getfixturevalue("server"), "Gossip")
+    expect(tab.locator(".layer-caption")).to_contain_text("Gossip is off")
+
+
+def test_a_request_is_drawn_to_its_task_or_to_where_it_stopped(tab, server):
+    service = SERVICE.replace("--replicas 3", "--constraint node.hostname==node3")
+    output = server.run(f"{SWARM}\n{service}\ncurl node2:8080; sleep 1")
+    assert "Hello from web.1 on node3" in output
+    responded = server.call("poll")["now"]
+    open_layer(tab, server, "Requests")
+
+    def expect_way(stops, arrows, lost):
+        expect(tab.locator(".stop")).to_have_count(len(stops))
+        for node, text in zip(server.playground.nodes, stops, strict=False):
+            expect(card(tab, node).locator(".stop")).to_have_text(re.compile(text))
+        expect(tab.locator(".message")).to_have_count(arrows)
+        expect(tab.locator(".message.lost")).to_have_count(lost)
+
+    start, mesh = "1. curl sends to node2:8080", r"2. port 8080 picks 10\.[\d.]+ of web"
+    expect_way([start, mesh, "3. ✓ web.1 responds"], arrows=2, lost=0)
+    server.run("curl node2:81")
+    expect_way(["1. curl", "2. ✕ port 81: connection refused"], arrows=1, lost=0)
+    server.run("sim crash node3; curl -m 1 node2:8080")
+    expect_way([start, mesh, "3. ✕ no reply"], arrows=2, lost=1)
+    expect(tab.locator(".layer-caption")).to_contain_text("timed out (node3 is down)")
+    assert_accessible(tab)
+    server.run("sim partition node2; curl -m 1 node2:8080")
+    expect_way([start, "2. ✕ no reply from port 8080"], arrows=1, lost=1)
+    server.run(f"sim rewind --to {responded - 500}ms")
+    expect_way([start, mesh, "3. ✓ web.1 responds"], arrows=2, lost=0)
+
+
+def test_addresses_labels_ports_and_networks_are_shown_as_text(tab, server):
+    server.run(
+        f"{SWARM}\ndocker node update --label-add 'disk=<b>ssd' node2\n"
+        "docker network create -d overlay back\n"
+        "docker service create -d --name dns --network back -p 53:5353/udp dns; sleep 1"
+    )
+    tab.goto(server.url)
+    address = server.playground.session.addresses.get_ip("node2")
+    expect(card(tab, "node2").locator(".details")).to_have_text(f"{address} · disk=<b>ssd")
+    expect(tab.locator(".services .details")).to_have_text("· port 53→5353/udp · network back")
