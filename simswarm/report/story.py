@@ -893,7 +893,9 @@ def _describe_timer_delay(record: TraceRecord) -> str:
 
 
 def _describe_response(record: TraceRecord) -> str:
-    request = f"the request to {record.node}:{record.get('port')}"
+    port, host = record.get("port"), record.get("name") or record.node
+    sender = f" from {record.get('caller')}" if record.get("caller") else ""
+    request = f"the request{sender} to {host}:{port}" if port else f"the ping{sender} to {host}"
     if error := record.get("error"):
         cause = record.get("cause")
         return f"{request} fails: {error}" + (f" ({cause})" if cause else "")

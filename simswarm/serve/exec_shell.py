@@ -10,7 +10,7 @@ from __future__ import annotations
 import posixpath
 import re
 import stat
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -39,6 +39,16 @@ class Resolver(Protocol):
         """Return the host names of an IP address."""
 
 
+@dataclass
+class DelegatedCall:
+    """A program that the shell's driver runs, because it has to wait for the simulation."""
+
+    program: str
+    arguments: Sequence[str]
+    status: int = 0
+    """The exit status, which the driver sets before it resumes the shell."""
+
+
 @dataclass(eq=False, kw_only=True)
 class ExecShell(Shell):
     """The shell of `docker exec` and `docker run`."""
@@ -47,6 +57,16 @@ class ExecShell(Shell):
     addresses: Sequence[str]
     """The container's own IP addresses."""
     user: str
+    delegated_programs: Collection[str] = ()
+    """The names of the programs that the driver can run."""
+    pending: DelegatedCall | None = None
+    """The call that the driver must run now. The last `Output` tells where its stdout goes."""
+
+    def resolve(self, host: str) -> list[str]:
+        """Return the IP addresses of a host from /etc/hosts, or else from DNS."""
+        if _IPV4_ADDRESS.fullmatch(host):
+            return [host]
+        return [address for address, _ in self._read_hosts_file(host) or self._query_dns(host)]
 
     def run_line(self, line: str) -> Process:
         """Run a line of an interactive shell. Variables and the directory persist between lines."""
@@ -91,6 +111,10 @@ class ExecShell(Shell):
                 return 0 if hosts else 2
             case ["nslookup", name, *server] if server in ([], [DNS_SERVER]) and name[:1] != "-":
                 return (yield from self._run_nslookup(name))
+            case [program, *arguments] if program in self.delegated_programs:
+                call = self.pending = DelegatedCall(program, arguments)
+                yield Output(b"")
+                return call.status
             case _:
                 return (yield from super().run_program(words))
         return 0

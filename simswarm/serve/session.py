@@ -381,7 +381,7 @@ class Session:
             self.inject(Event.model_construct(id=None, call=call))
 
     async def send_request(self, request: actions.Request) -> Outcome:
-        """Send one request to a published port of an existing node, and return its outcome.
+        """Send the request of a `request` event, and return its outcome.
 
         Raises:
             FailedPrecondition: The scenario doesn't set `cluster.requests`.

@@ -9,7 +9,7 @@ import pytest
 from tests.play.scripts import SWARM, Transcript, run_script
 
 WEB = f"{SWARM}docker service create --name web --replicas 3 -p 8080:80 -p 53:53/udp nginx\n"
-HELLO = r"Hello from web\.[123] on node[123]\n"
+HELLO = r"Hello from web\.[123] on node[123] \(nginx:latest\)\n"
 FAILURES = {
     "curl localhost:9999": (7, "Failed to connect to localhost port 9999: Connection refused"),
     "curl node2:53": (7, "Connection refused"),
@@ -90,9 +90,9 @@ def test_a_request_to_a_crashed_or_unreachable_node_times_out():
         28,
         "curl: (28) Connection timed out after 2000 milliseconds\n",
     )
-    assert transcript.output("ssh node3 curl") == "Hello from web.1 on node2\n"
+    assert transcript.output("ssh node3 curl") == "Hello from web.1 on node2 (httpd:latest)\n"
     assert get_result(transcript, "curl localhost")[0] == 28
-    assert transcript.output("curl node3") == "Hello from web.1 on node2\n"
+    assert transcript.output("curl node3") == "Hello from web.1 on node2 (httpd:latest)\n"
     transcript.assert_replays()
 
 
@@ -103,7 +103,7 @@ def test_a_global_task_has_the_name_that_service_ps_shows_and_a_host_port_is_loc
         "docker service ps web --format '{{.Name}}'\ncurl node1\ncurl node2\n"
     )
     name = transcript.output("docker service ps").strip()
-    assert transcript.output("curl node1") == f"Hello from {name} on node1\n"
+    assert transcript.output("curl node1") == f"Hello from {name} on node1 (nginx:latest)\n"
     assert transcript.last.status == 7
 
 

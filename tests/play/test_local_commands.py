@@ -162,11 +162,11 @@ def test_exec_passes_on_its_programs_output_and_status(line, status, output):
     assert get_result(f"{WEB}{line}\n") == (status, output)
 
 
-@pytest.mark.parametrize("command", ["exec $ID", "run --rm alpine"])
-def test_an_unknown_program_in_a_container_is_not_simulated(command):
-    status, output = get_result(f"{WEB}docker {command} ping web\n")
+@pytest.mark.parametrize(("command", "program"), [("exec $ID", "dig"), ("run --rm alpine", "ping")])
+def test_an_unknown_program_in_a_container_is_not_simulated(command, program):
+    status, output = get_result(f"{WEB}docker {command} {program} web\n")
     assert status == 127
-    assert "simswarm: not simulated: 'ping web' in a container" in output
+    assert f"simswarm: not simulated: '{program} web' in a container" in output
 
 
 @pytest.mark.parametrize("command", ["exec $ID", "run alpine"])

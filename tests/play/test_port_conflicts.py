@@ -20,7 +20,7 @@ def test_a_host_mode_task_fails_until_the_container_releases_its_port() -> None:
     script = f"docker swarm init\n{CONTAINER}{TASK}{LIST_TASKS}\ndocker stop own; sleep 10\n"
     transcript = run_script(f"{script}curl localhost:90", nodes=["node1"])
     assert ALLOCATED in transcript.output(LIST_TASKS)
-    assert transcript.last.output == "Hello from web.1 on node1\n"
+    assert transcript.last.output == "Hello from web.1 on node1 (nginx:latest)\n"
     transcript.assert_replays()
 
 
@@ -31,7 +31,7 @@ def test_a_host_mode_task_fails_until_the_container_releases_its_port() -> None:
 def test_a_container_that_is_gone_leaves_its_port_free(between: str) -> None:
     script = f"docker swarm init\n{CONTAINER}{between}\n{TASK}curl localhost:90"
     transcript = run_script(script, nodes=["node1"])
-    assert transcript.last.output == "Hello from web.1 on node1\n"
+    assert transcript.last.output == "Hello from web.1 on node1 (nginx:latest)\n"
     transcript.assert_replays()
 
 
@@ -39,7 +39,7 @@ def test_a_saved_session_continues_without_the_ports_of_its_containers(tmp_path:
     path = tmp_path / "saved.yaml"
     path.write_text(run_script(f"docker swarm init\n{CONTAINER}", nodes=["node1"]).recording)
     transcript = run_script(f"{TASK}curl localhost:90", file=str(path))
-    assert transcript.last.output == "Hello from web.1 on node1\n"
+    assert transcript.last.output == "Hello from web.1 on node1 (nginx:latest)\n"
     assert transcript.notices == ""
 
 
@@ -57,4 +57,4 @@ def test_tcp_and_udp_ports_do_not_conflict() -> None:
     script = f"docker swarm init\n{udp}{TASK}docker restart own\ncurl localhost:90"
     transcript = run_script(script, nodes=["node1"])
     assert transcript.output("docker restart") == "own\n"
-    assert transcript.last.output == "Hello from web.1 on node1\n"
+    assert transcript.last.output == "Hello from web.1 on node1 (nginx:latest)\n"

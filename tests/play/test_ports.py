@@ -7,7 +7,7 @@ import pytest
 from tests.play.scripts import SWARM, run_script
 
 OWN = "docker run -d --name own -p 8080:80 nginx\n"
-HELLO = "Hello from own on node1\n"
+HELLO = "Hello from own on node1 (nginx:latest)\n"
 
 
 def test_a_container_of_docker_run_responds_without_an_event() -> None:

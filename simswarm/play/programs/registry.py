@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from simswarm.play.program import Invocation, Program, build_not_simulated_error
 from simswarm.play.programs import ssh, system, watch
-from simswarm.play.programs.curl import curl
 from simswarm.play.programs.docker import docker
+from simswarm.play.programs.local.curl import curl
 from simswarm.play.programs.simulation import format_sim_help, sim
 
 _HELP = """\

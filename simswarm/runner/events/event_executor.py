@@ -63,6 +63,7 @@ from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result, ServiceResult, UpdateService
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
+from simswarm.worlds.sim.traffic.requests import NO_ENTRY, Outcome
 from simswarm.worlds.sim.world import World
 
 LOG_DIRECTORIES = ("wal/", "snap/")
@@ -449,13 +450,15 @@ class EventExecutor:
 
     def _send_single_request(self, event: Event, action: actions.Request) -> UndoAction:
         sender = "" if action.source is None else f" from {action.source}"
-        text = f"request{sender} to {action.node}:{action.port}"
-        for name in (action.node, action.source):
-            if name is not None and name not in self._world.hosts:
-                self._record_firing(event, (), text, [f"there is no node {name}"], idle=True)
-                return UndoAction()
-        self._record_firing(event, (action.node,), text)
+        text = f"request{sender} to {action.to or action.node}:{action.port}"
+        if action.port == "ping":
+            text = f"ping{sender} to {action.to}"
         number = self._firing.number
+        if problem := self._requests.find_missing_end(action):
+            self._record_firing(event, (), text, [problem], idle=True)
+            self._notify_listener(number, Outcome(error=NO_ENTRY, cause=problem))
+            return UndoAction()
+        self._record_firing(event, (self._requests.get_entry(action),), text)
         entropy = self._entropy.fork(f"request/{number}/{self._firing.count}")
         self._requests.send(action, entropy, partial(self._notify_listener, number))
         return UndoAction()

@@ -72,6 +72,8 @@ def _find_names_in_model(part: object) -> Iterator[tuple[NameKind, str]]:
             yield from (("service", name) for name in part.services)
         case actions.Call(node=name) | actions.BindPorts(node=name):
             yield "node", name
+        case actions.Request(to=str(), source=str(task)):
+            yield "service", task.partition(".")[0]
         case actions.Request(node=node, source=source):
             yield from (("node", name) for name in (node, source) if name is not None)
         case actions.Docker():

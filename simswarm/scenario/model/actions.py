@@ -519,8 +519,17 @@ class Call(FrozenModel):
 # ── clients ──────────────────────────────────────────────────────────────────────────────────
 
 
+def _parse_request_port(value: object) -> int | str:
+    if value == "ping":
+        return "ping"
+    if type(value) is not int or not 1 <= value <= 65535:
+        found = describe_value(value)
+        raise invalid("E110", f"expected a port from 1 to 65535, or 'ping', found {found}")
+    return value
+
+
 class Request(FrozenModel):
-    """Send one request to a node's published port, through the routing mesh or in host mode."""
+    """Send one request to a node's published port, or from a task to a name on its networks."""
 
     properties: ClassVar[Properties] = Properties(
         is_fault=False,
@@ -530,12 +539,31 @@ class Request(FrozenModel):
         runs=SimulationOnly("use 'traffic' to send requests to a live swarm"),
     )
 
-    node: Text
+    node: Text | None = None
     """The node to connect to."""
-    port: Annotated[Positive, Field(le=65535)] = 80
+    to: Text | None = None
+    """The DNS name or IP address to connect to, instead of a node."""
+    port: Annotated[
+        int | Literal["ping"],
+        CustomSyntax(_parse_request_port, None, {"type": ["integer", "string"]}),
+    ] = 80
+    """With `to`, `ping` sends an echo request, which needs no listening server."""
     source: Annotated[Text | None, Field(alias="from")] = None
-    """The machine that sends the request; by default, a client that no partition affects."""
+    """The sender: with `to` a task, such as `web.1`; with `node` a machine, or by default a client
+    that no partition affects.
+    """
     timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
+
+    @model_validator(mode="after")
+    def _check_ends(self) -> Self:
+        hint = "write {node: w1, port: 8080}, or {from: client.1, to: web}"
+        if (self.node is None) == (self.to is None):
+            raise invalid("E102", "'request' needs either 'node' or 'to'", hint)
+        if self.to is None and self.port == "ping":
+            raise invalid("E102", "only a task can send a ping", hint, key="port")
+        if self.to is not None and not _CONTAINER.fullmatch(self.source or ""):
+            raise invalid("E130", "a request with 'to' needs a task in 'from'", hint, key="to")
+        return self
 
 
 def _parse_bound_port(value: object) -> str:

@@ -1,7 +1,8 @@
 """The docker commands that concern only the current node: `ps`, `exec`, `logs`, `run` and others.
 
 They call the Engine API handlers of `simswarm.serve` in process, and add the flags and tables of
-the Docker CLI. All their timestamps are simulated times.
+the Docker CLI. All their timestamps are simulated times. `curl` and the network programs of
+`exec` are here too, because they reach the node's own containers.
 """
 
 from __future__ import annotations

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments
 from simswarm.docker.values import fill_from_environment, validate_env_variable
@@ -22,17 +23,21 @@ from simswarm.play.program import (
 )
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient
+from simswarm.play.programs.local.network_tools import NETWORK_PROGRAMS
+from simswarm.play.programs.local.senders import TaskSender
 from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_dns import UnknownLookup
 from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.endpoints.containers import find_running_container
-from simswarm.serve.exec_shell import ExecShell
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.serve.exec_shell import DelegatedCall, ExecShell
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.worlds.sim.machine.shell import Output, Process, UnknownCommand
 
 PROGRAM_LIMIT: Duration = 120 * SECOND
 """The simulated time after which a script stops waiting for a program in a container."""
+PROGRAM_START: Duration = 10 * MILLISECOND
+"""The time that a network program takes to start, so that a loop of failures reaches that limit."""
 ENV = Flag(
     "env", shorthand="e", check=validate_env_variable, help="Set a variable, as NAME[=VALUE]"
 )
@@ -56,24 +61,54 @@ class ContainerConsole:
         Raises:
             CommandError: The process isn't simulated, or has exceeded the limit of a script.
         """
-        session, deadline = self.client.request.session, invocation.compute_deadline(PROGRAM_LIMIT)
-        while self.client.is_running(self.container):
-            try:
-                step = next(process)
-            except StopIteration as end:
-                return int(end.value)
-            except UnknownCommand as unknown:
-                raise build_unknown_program_error(unknown) from None
-            if isinstance(step, Output):
+        deadline = invocation.compute_deadline(PROGRAM_LIMIT)
+        try:
+            while self.client.is_running(self.container):
+                try:
+                    step = next(process)
+                except StopIteration as end:
+                    return int(end.value)
+                if not isinstance(step, Output):
+                    await self._sleep(invocation, deadline, step)
+                    continue
                 write = invocation.write_error if step.is_error else invocation.write
-                await write(step.data.decode(errors="surrogateescape"))
-                continue
-            wake_up = session.now + step
-            while session.now < wake_up and self.client.is_running(self.container):
-                if deadline is not None and session.now >= deadline:
-                    raise build_timeout_error()
-                await invocation.wait(min(SECOND, wake_up - session.now))
+                if self.shell.pending is None:
+                    await write(step.data.decode(errors="surrogateescape"))
+                else:
+                    call, self.shell.pending = self.shell.pending, None
+                    await self._run_call(replace(invocation, write=write), deadline, call)
+        except UnknownCommand as unknown:
+            raise build_unknown_program_error(unknown) from None
         return KILLED
+
+    async def _sleep(
+        self, invocation: Invocation, deadline: Instant | None, span: Duration
+    ) -> bool:
+        """Let time pass, and return False as soon as the container has stopped."""
+        session = self.client.request.session
+        wake_up = session.now + span
+        while session.now < wake_up and self.client.is_running(self.container):
+            if deadline is not None and session.now >= deadline:
+                raise build_timeout_error()
+            await invocation.wait(min(SECOND, wake_up - session.now))
+        return self.client.is_running(self.container)
+
+    async def _run_call(
+        self, invocation: Invocation, deadline: Instant | None, call: DelegatedCall
+    ) -> None:
+        """Run a program that uses the network, and set the call's exit status."""
+        sleep = partial(self._sleep, invocation, deadline)
+        if not await sleep(PROGRAM_START):
+            return
+        invocation = replace(invocation, arguments=call.arguments)
+        sender = TaskSender(invocation, self.container.state, self.shell, sleep)
+        try:
+            call.status = await NETWORK_PROGRAMS[call.program](invocation, sender)
+        except CommandError as error:
+            if error.status == TIMED_OUT:  # The script's limit ends the whole shell.
+                raise
+            await invocation.print_error(error.message)
+            call.status = error.status
 
     async def run_line(self, invocation: Invocation, line: str) -> int:
         """Run a line of an interactive shell, and return its exit status.
@@ -122,7 +157,8 @@ def build_unknown_program_error(unknown: UnknownCommand) -> CommandError:
         )
     return build_not_simulated_error(
         f"'{command}' in a container. Containers run only simple commands, "
-        "such as cat, echo, env, hostname, ls, nslookup and sleep"
+        "such as cat, echo, env, hostname, ls, nslookup and sleep; "
+        "curl, wget and ping work in docker exec of a service's task"
     )
 
 
@@ -148,6 +184,7 @@ async def _execute(invocation: Invocation, parsed: ParsedArguments) -> int:
     shell.has_terminal, shell.stdin = parsed.is_set("tty"), b""
     shell.user = parsed.last("user") or shell.user
     shell.directory = parsed.last("workdir") or shell.directory
+    shell.delegated_programs = NETWORK_PROGRAMS if container.state.config.task else ()
     console = ContainerConsole(client, container, shell)
     if is_shell(words):
         return (await console.run_shell(invocation) or 0) if parsed.is_set("interactive") else 0

@@ -232,6 +232,8 @@ class RequestSpec(NamedTuple):
     port: int | None = None
     """The container's port, if the caller names one and doesn't use a published port."""
     is_handshake_only: bool = False
+    is_ping: bool = False
+    """True if the container's kernel answers the handshake, so that no server has to listen."""
     connect_timeout: Duration | None = None
     """The timeout for establishing the connection, or None if only `timeout` applies."""
     obstacle: str = ""
@@ -340,6 +342,7 @@ class Exchange:
             stuck_since=self._stuck_since,
             calls=tuple(calls if spec.context.is_traced else calls[-1:]),
             culprit=self._culprit if error else None,
+            image="" if server is None else server.container.config.image,
         )
 
     # ── running the script ───────────────────────────────────────────────────────────────────
@@ -535,6 +538,8 @@ class Exchange:
 
     def _explain_missing_node(self) -> str:
         spec, to = self.spec, self.spec.to
+        if to.name == self._route.address:
+            return f"{spec.node} knows no task at {to.name}"
         if isinstance(to, Address) and not (to.is_virtual or self._servers.is_in_use(self._route)):
             return f"{spec.caller} still uses the address of an old task of {to.name}"
         return f"{spec.node} doesn't know the node of {self._route.address}"

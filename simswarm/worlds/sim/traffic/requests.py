@@ -101,11 +101,13 @@ class Outcome(NamedTuple):
     """The task's downstream calls: all if the request is traced, otherwise only the last."""
     culprit: Culprit | None = None
     """The kind of `cause`, if it is one that reports explain further."""
+    image: str = ""
+    """The image of `task`."""
 
     def build_step(self, *, with_calls: bool) -> tuple[object, ...]:
-        """Return the values for the execution digest. `culprit` only repeats `cause`."""
+        """Return the values for the execution digest. `culprit` and `image` follow from them."""
         calls = [call.build_step(with_calls=True) for call in self.calls] if with_calls else []
-        return (*self[:-2], calls)
+        return (*self[:-3], calls)
 
     @property
     def root_cause_outcome(self) -> Outcome:

@@ -19,6 +19,7 @@ from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from ipaddress import IPv4Address, ip_interface
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -116,6 +117,15 @@ class Servers:
             if not cache.containers:
                 del self._arp_caches[server.node, network]
 
+    def find(self, task: str) -> Server | None:
+        """Return the newest server of a task, given as a service and a slot, node or task id."""
+        service, _, key = task.partition(".")
+        for server in reversed(self._by_service.get(service, {})):
+            config = server.container.config
+            if key in (str(config.slot), server.node, config.task):
+                return server
+        return None
+
     def get_forwarding_tables(self, node: str) -> NodeNetworks | None:
         """Return the tables by which a node forwards packets; None if it has none.
 
@@ -157,6 +167,8 @@ class Servers:
             raise RequestFailed(REFUSED, f"the task at {route.address} has ended", "ended")
         if not self._is_intended_server(server, to, path):
             raise RequestFailed(REFUSED, f"{route.address} belongs to {server.task} now")
+        if request.is_ping:
+            return server
         if not server.container.listening:
             raise _refuse_without_listener(server)
         if closed := self._find_closed_port(server, to, request.port):
@@ -173,9 +185,10 @@ class Servers:
 
     def _is_intended_server(self, server: Server, to: Destination, path: Path) -> bool:
         """Return False if the address has been reassigned to a task of another service."""
-        if not isinstance(to, PublishedPort):
-            return extract_service_name(to.name) in server.names
         route = path.route
+        if not isinstance(to, PublishedPort):
+            is_by_address = to.name in (route.address, route.balancer)
+            return is_by_address or extract_service_name(to.name) in server.names
         tasks = path.tables.discovery.endpoints_at(route.network, route.address)
         return server.service == to.name or server.container.config.task in tasks
 
@@ -270,6 +283,12 @@ class Server:
             attachment.network_id for attachment in attachments if attachment.name != INGRESS
         )
         """The networks on which the container can resolve names."""
+        self._interfaces = {
+            attachment.network_id: attachment.addresses[0]
+            for attachment in attachments
+            if attachment.addresses and attachment.name != INGRESS
+        }
+        """The task's address on each of these networks, with the prefix length."""
         self._open: dict[Exchange, None] = {}
         self._waiting: OrderedDict[Exchange | _QueuedProbe, None] = OrderedDict()
         self._working: dict[Exchange, None] = {}
@@ -425,6 +444,22 @@ class Server:
     def find_stale_name(self) -> str:
         """Return a name whose cached task list is out of date, or an empty string if none is."""
         return "" if self._routes is None else self._routes.find_stale_name()
+
+    def build_request(self, host: str, timeout: Duration) -> RequestSpec:
+        """Return a request from this container to a DNS name or an IPv4 address."""
+        spec = RequestSpec(
+            self.node, Name(host, self._networks), timeout, RequestContext(), self.service
+        )
+        try:
+            address = IPv4Address(host)
+        except ValueError:
+            return spec
+        tables = self._servers.get_forwarding_tables(self.node)
+        for network, own in self._interfaces.items():
+            if tables is not None and address in ip_interface(own).network:
+                is_virtual = tables.discovery.balancer_of(network, host) is not None
+                return spec._replace(to=Address(host, network, host, is_virtual))
+        return spec._replace(obstacle=f"{host} is on no overlay network of {self.task}")
 
     def _choose_destination(self, name: str) -> Destination | None:
         """Choose the next destination for a name or selector by round robin, or None if unknown."""

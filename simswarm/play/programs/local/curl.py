@@ -1,7 +1,6 @@
-"""Implement `curl`, which sends one simulated request to a published port of a node.
+"""Implement `curl`, which sends one simulated request from a node or a container.
 
-Nothing reaches a real network: a host is either a machine of the playground or unknown. The model
-has no HTTP, so the path, method, headers and data of a request have no effect.
+The model has no HTTP, so the path, method, headers and data of a request have no effect.
 """
 
 from __future__ import annotations
@@ -14,17 +13,15 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from simswarm.play.program import USAGE, CommandError, Invocation
-from simswarm.play.programs.local.ports import find_publishing_container
-from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model import actions
+from simswarm.play.programs.local.senders import DEFAULT_TIMEOUT, NodeSender, Sender, format_body
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.traffic import requests
-from simswarm.worlds.sim.traffic.requests import Outcome, Route
+from simswarm.worlds.sim.traffic.requests import Outcome
 
 HELP = """Usage: curl [OPTIONS] [http://]HOST[:PORT][/PATH]...
 
-Send one simulated request to a published port, and print which task responds.
-HOST is localhost, or the name or IP address of a node.
+Send one simulated request, and print which task responds. HOST is localhost, or the name or
+IP address of a node; in a task's container also that of a service or task.
 
  -f, --fail                    Fail with status 22 if the server reports an error
  -I, --head                    Print only the response headers
@@ -35,7 +32,6 @@ HOST is localhost, or the name or IP address of a node.
  -w, --write-out FORMAT        Print FORMAT afterwards, with %{http_code} and %{time_total}
 
 Accepted without effect: -s -S -L -k -4 -A -d -H -u -X"""
-DEFAULT_TIMEOUT: Duration = 5 * SECOND
 _OPTIONS = {
     "silent": "s",
     "show-error": "S",
@@ -59,7 +55,6 @@ _OPTIONS = {
 }
 """Maps each long option to its short form, both in the syntax of `getopt`."""
 _DEFAULT_PORTS = {"http": 80, "https": 443}
-_LOCAL_HOSTS = ("localhost", "127.0.0.1", "0.0.0.0", "::1")
 _USAGE_HINT = "curl: try 'curl --help' for more information"
 
 Options = Mapping[str, str]
@@ -73,8 +68,12 @@ class _Server(NamedTuple):
     port: int
 
 
-async def curl(invocation: Invocation) -> int:
-    """Request each URL in turn, and return curl's exit status for the last request."""
+async def curl(invocation: Invocation, sender: Sender | None = None) -> int:
+    """Request each URL in turn, and return curl's exit status for the last request.
+
+    By default, the current node sends the requests.
+    """
+    sender = sender or NodeSender(invocation)
     options, urls = _parse_arguments(invocation)
     if "help" in options:
         await invocation.print(HELP)
@@ -84,7 +83,7 @@ async def curl(invocation: Invocation) -> int:
     timeout, status = _parse_timeout(options), 0
     for url in urls:
         try:
-            await _transfer(invocation, options, _parse_url(url), timeout)
+            await _transfer(invocation, sender, options, parse_url(url), timeout)
             status = 0
         except CommandError as error:
             # Unlike the real curl, also with -s: a student needs to see why a request has failed.
@@ -121,7 +120,8 @@ def _parse_timeout(options: Options) -> Duration:
     return min(limits, default=DEFAULT_TIMEOUT)
 
 
-def _parse_url(url: str) -> _Server:
+def parse_url(url: str) -> _Server:
+    """Return the host and port of a URL, or raise `CommandError` with curl's message."""
     malformed = _build_error(3, "URL using bad/illegal format or missing URL")
     try:
         parts = urlsplit(url if re.match(r"\w+://", url) else f"http://{url}")
@@ -136,52 +136,26 @@ def _parse_url(url: str) -> _Server:
 
 
 async def _transfer(
-    invocation: Invocation, options: Options, server: _Server, timeout: Duration
+    invocation: Invocation, sender: Sender, options: Options, server: _Server, timeout: Duration
 ) -> None:
     """Send one request and print its response.
 
     Raises:
         CommandError: The request has failed.
     """
-    session = invocation.playground.session
-    is_local = server.host in _LOCAL_HOSTS
-    node = invocation.node if is_local else session.addresses.find_node(server.host)
-    if node is None:
-        await _write_out(invocation, options, None, 0)
-        raise _build_error(6, f"Could not resolve host: {server.host}")
-    if "verbose" in options:
-        address = "127.0.0.1" if is_local else session.addresses.get_ip(node)
+    if "verbose" in options and (address := sender.resolve(server.host)):
         await invocation.print_error(f"*   Trying {address}:{server.port}...")
-    outcome = await _send_request(invocation, node, server.port, timeout)
+    outcome = await sender.send(server.host, server.port, timeout)
     if "verbose" in options and (cause := outcome.root_cause_outcome.cause):
         await invocation.print_error(f"* {cause}")
     status = _get_http_status(outcome)
     has_failed = status is None or (status is not HTTPStatus.OK and "fail" in options)
     if status is not None and not has_failed:
-        body = _format_body(session.runner.state, outcome)
-        await _write_response(invocation, options, status, body)
+        body = format_body(invocation, outcome)
+        await _write_response(invocation, sender, options, status, body)
     await _write_out(invocation, options, status, outcome.latency)
     if has_failed:
         raise _describe_failure(server, outcome)
-
-
-async def _send_request(invocation: Invocation, node: str, port: int, timeout: Duration) -> Outcome:
-    """Send a request to a container of `docker run`, which needs no event, or else to the swarm."""
-    publisher = await find_publishing_container(invocation, node, port)
-    if publisher is None:
-        request = actions.Request.model_construct(
-            node=node, port=port, source=invocation.node, timeout=timeout
-        )
-        return await invocation.playground.session.send_request(request)
-    container, target = publisher
-    name = container.config.name
-    if not container.forecast.is_server:
-        return Outcome(node, error=requests.REFUSED, cause=f"{name} runs no server")
-    if not container.forecast.listens_on(target):
-        return Outcome(
-            node, error=requests.REFUSED, cause=f"{name} doesn't listen on port {target}"
-        )
-    return Outcome(node, task=name, route=Route(node=node))
 
 
 def _get_http_status(outcome: Outcome) -> HTTPStatus | None:
@@ -193,6 +167,8 @@ def _get_http_status(outcome: Outcome) -> HTTPStatus | None:
 
 def _describe_failure(server: _Server, outcome: Outcome) -> CommandError:
     match outcome.error:
+        case requests.UNKNOWN_HOST:
+            return _build_error(6, f"Could not resolve host: {server.host}")
         case requests.SERVER_ERROR:
             return _build_error(22, "The requested URL returned error: 500")
         case requests.TIMED_OUT:
@@ -205,18 +181,8 @@ def _describe_failure(server: _Server, outcome: Outcome) -> CommandError:
             return _build_error(7, f"Failed to connect to {place}: {reason.capitalize()}")
 
 
-def _format_body(view: ClusterView, outcome: Outcome) -> str:
-    task, node = outcome.task, outcome.route.node
-    # The model names a task without a slot after its node, but `docker service ps` shows the id.
-    if task == f"{outcome.callee}.{node}" and (facts := view.committed.find_node(node)):
-        task = f"{outcome.callee}.{facts.node.id}"
-    if outcome.error:
-        return f"Error from {task} on {node}: {outcome.root_cause_outcome.cause}\n"
-    return f"Hello from {task} on {node}\n"
-
-
 async def _write_response(
-    invocation: Invocation, options: Options, status: HTTPStatus, body: str
+    invocation: Invocation, sender: Sender, options: Options, status: HTTPStatus, body: str
 ) -> None:
     headers = (
         f"HTTP/1.1 {status.value} {status.phrase}\n"
@@ -230,7 +196,7 @@ async def _write_response(
         await invocation.write(text)
     elif path != "/dev/null":
         try:
-            invocation.playground.files.write(invocation.resolve_path(path), text.encode())
+            sender.save(path, text)
         except OSError as error:
             raise _build_error(23, f"Failed to write {path}: {error.strerror}") from None
 
