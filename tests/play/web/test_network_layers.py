@@ -82,7 +82,7 @@ def test_a_request_is_drawn_to_its_task_or_to_where_it_stopped(tab, server):
         expect(tab.locator(".message")).to_have_count(arrows)
         expect(tab.locator(".message.lost")).to_have_count(lost)
 
-    start, mesh = "1. curl sends to node2:8080", r"2. port 8080 picks 10\.[\d.]+ of web"
+    start, mesh = "1. curl sends to node2:8080", r"2. routes port 8080 to 10\."
     expect_way([start, mesh, "3. ✓ web.1 responds"], arrows=2, lost=0)
     server.run("curl node2:81")
     expect_way(["1. curl", "2. ✕ port 81: connection refused"], arrows=1, lost=0)
@@ -94,6 +94,25 @@ def test_a_request_is_drawn_to_its_task_or_to_where_it_stopped(tab, server):
     expect_way([start, "2. ✕ no reply from port 8080"], arrows=1, lost=1)
     server.run(f"sim rewind --to {responded - 500}ms")
     expect_way([start, mesh, "3. ✓ web.1 responds"], arrows=2, lost=0)
+
+
+def test_a_call_is_drawn_from_its_container(tab, server):
+    create = "docker service create --network back --constraint node.hostname=="
+    send = "sim event '{{request: {{from: client.1, to: {}}}}}'; sleep 1"
+    server.run(
+        f"{SWARM}\ndocker network create -d overlay back\n{create}node3 --name web nginx\n"
+        f"{create}node2 --name client alpine sleep 1d\n{send.format('web')}"
+    )
+    open_layer(tab, server, "Requests")
+    *_, record = (r for r in server.playground.session.world.trace if r.kind == "traffic.response")
+    stops = card(tab, "node2").locator(".stop")
+    route = f"2. routes web to {record.get('address')}"
+    expect(stops).to_have_text(["1. client.1 sends to web:80", route])
+    expect(card(tab, "node3").locator(".stop")).to_have_text("3. ✓ web.1 responds")
+    expect(tab.locator(".message title")).to_have_text(re.compile("^node2 to node3"))
+    server.run(send.format("db"))
+    expect(stops).to_have_text(["1. client.1 sends to db:80", "2. ✕ db: unknown host"])
+    expect(tab.locator(".message")).to_have_count(0)
 
 
 def test_addresses_labels_ports_and_networks_are_shown_as_text(tab, server):
