@@ -1,4 +1,4 @@
-"""A `request` event sends one request to a published port, and records its outcome."""
+"""A `request` event sends one request to a published port or a name, and records its outcome."""
 
 from __future__ import annotations
 
@@ -42,3 +42,33 @@ def test_a_sender_retries_until_a_partition_heals_or_the_request_times_out():
 def test_a_request_to_an_unknown_node_is_an_error():
     with pytest.raises(SimswarmError, match="there is no node 'w7'"):
         run_events("{at: 1s, request: {node: w7}}")
+
+
+def test_a_task_sends_a_request_or_a_ping_to_a_name():
+    run = run_events(
+        "{at: 10s, request: {from: web.1, to: tasks.web}}",
+        "{at: 11s, request: {from: web.1, to: web, port: 81}}",
+        "{at: 12s, request: {from: web.1, to: web, port: ping}}",
+        "{at: 13s, request: {from: web.1, to: db}}",
+        "{at: 14s, request: {from: web.9, to: web}}",
+    )
+    errors = [record.get("error") for record in run.trace.records("traffic.response")]
+    assert errors == [None, "connection refused", None, "unknown host"]
+    story = "\n".join(line.text for line in run._story_lines())
+    assert "responds to the ping from web.1 to web" in story
+    assert "no task web.9 is running" in story
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ("port: 80", "either 'node' or 'to'"),
+        ("node: w1, from: web.1, to: web", "either 'node' or 'to'"),
+        ("from: w1, to: web", "needs a task in 'from'"),
+        ("node: w1, port: ping", "only a task can send a ping"),
+        ("node: w1, port: 0", "expected a port from 1 to 65535"),
+    ],
+)
+def test_a_request_with_contradictory_or_missing_ends_is_an_error(fields, message):
+    with pytest.raises(SimswarmError, match=message):
+        run_events(f"{{at: 1s, request: {{{fields}}}}}")

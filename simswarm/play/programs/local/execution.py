@@ -100,8 +100,9 @@ class ContainerConsole:
         sleep = partial(self._sleep, invocation, deadline)
         if not await sleep(PROGRAM_START):
             return
-        invocation = replace(invocation, arguments=call.arguments)
-        sender = TaskSender(invocation, self.container.state, self.shell, sleep)
+        request = self.client.request
+        invocation = replace(invocation, node=request.name, arguments=call.arguments)
+        sender = TaskSender(invocation, request, self.container.state, self.shell, sleep)
         try:
             call.status = await NETWORK_PROGRAMS[call.program](invocation, sender)
         except CommandError as error:

@@ -15,12 +15,14 @@ from simswarm.play.program import Invocation
 from simswarm.play.programs.local.ports import find_publishing_container
 from simswarm.scenario.model import actions
 from simswarm.serve.endpoints.container_dns import UnknownLookup
+from simswarm.serve.endpoints.network_views import get_endpoints
 from simswarm.serve.exec_shell import ExecShell
+from simswarm.serve.request import ApiRequest
 from simswarm.swarm.base.engine import ContainerFile
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.image_names import normalize_image_reference, shorten_digest
 from simswarm.worlds.sim.machine.containers import Container
-from simswarm.worlds.sim.traffic.requests import REFUSED, TIMED_OUT, UNKNOWN_HOST, Outcome, Route
+from simswarm.worlds.sim.traffic.requests import REFUSED, UNKNOWN_HOST, Outcome, Route
 
 DEFAULT_TIMEOUT: Duration = 5 * SECOND
 _LOOPBACK = "127.0.0.1"
@@ -80,6 +82,7 @@ class TaskSender:
     """
 
     invocation: Invocation
+    request: ApiRequest
     container: Container
     shell: ExecShell
     sleep: Callable[[Duration], Awaitable[bool]]
@@ -105,30 +108,39 @@ class TaskSender:
 
     async def send(self, host: str, port: int | Literal["ping"], timeout: Duration) -> Outcome:
         """Send one request or ping, and return its outcome."""
-        session, node = self.invocation.playground.session, self.invocation.node
-        address, config = self.resolve(host), self.container.config
-        if address == _LOOPBACK or address in self.shell.addresses:
+        session, node = self.request.session, self.invocation.node
+        address = self.resolve(host)
+        if address and (container := self._find_unrouted_container(address)):
+            config = container.config
+            name = f"{config.service}.{config.slot or node}" if config.task else config.name
+            return (
+                Outcome(node) if port == "ping" else _connect_directly(node, container, name, port)
+            )
+        if address and session.addresses.find_node(address):
             if port == "ping":
-                return Outcome(node)
-            name = f"{config.service}.{config.slot or node}"
-            return _connect_directly(node, self.container, name, port)
-        if address and (machine := session.addresses.find_node(address)):
-            if port != "ping":
-                return await NodeSender(self.invocation).send(address, port, timeout)
-            view = session.runner.state
-            is_up = machine not in view.truth.down
-            if machine == node or (is_up and view.can_containers_communicate(node, machine)):
-                return Outcome(node)
-            return Outcome(node, error=TIMED_OUT)
-        # The event resolves the names of services, but not others, such as those of containers.
+                raise UnknownLookup(f"a ping of the node {host}")
+            return await NodeSender(self.invocation).send(address, port, timeout)
+        # The event resolves the names of services, but not those of containers or in /etc/hosts.
         is_service = session.runner.state.committed.resolve_dns_name(host, None)
-        request = actions.Request.model_construct(
-            source=self._name_task(),
-            to=host if is_service or address is None else address,
-            port=port,
-            timeout=timeout,
+        if address and not (is_service and address in self.shell.resolver.resolve(host)):
+            host = address
+        return await session.send_request(
+            actions.Request.model_construct(
+                source=self._name_task(), to=host, port=port, timeout=timeout
+            )
         )
-        return await session.send_request(request)
+
+    def _find_unrouted_container(self, address: str) -> Container | None:
+        """Return this container for the loopback address, or a local one of `docker run`."""
+        if address.startswith("127."):
+            return self.container
+        for other in self.request.daemon.containers.values():
+            if other.state.running and not other.state.config.task:
+                for network, endpoint in get_endpoints(self.request, other).items():
+                    is_shared = network in self.container.config.networks
+                    if is_shared and endpoint["IPAddress"] == address:
+                        return other.state
+        return None
 
     def save(self, path: str, text: str) -> None:
         """Write a file, which exists until the shell exits."""
@@ -143,7 +155,7 @@ class TaskSender:
         config, node = self.container.config, self.invocation.node
         twins = [
             other
-            for host in self.invocation.playground.engines.hosts.values()
+            for host in self.request.engines.hosts.values()
             for other in host.engine.containers.values()
             if other.running
             and (other.config.service, other.config.slot) == (config.service, config.slot)
