@@ -36,7 +36,7 @@ def test_a_copy_of_a_shipped_lesson_differs_only_in_its_name(tmp_path: Path) -> 
 
 def test_the_list_has_the_name_and_title_of_each_lesson() -> None:
     lines = format_lesson_list(load_shipped_lessons()).splitlines()
-    assert len(lines) == 10
+    assert len(lines) == 13
     assert lines[0] == "swarm-init       What swarm init creates"
 
 
@@ -61,6 +61,7 @@ def test_an_unknown_lesson_is_an_error(name: str, message: str) -> None:
         ("node2]", "leader]", (3, 16), "reserved"),
         ("stack.yml", "../passwd", (4, 9), "use a relative path"),
         ("node: node1", "node: node3", (7, 11), "nodes: node1, node2"),
+        ("node: node1", "node: node1\n    layer: gosip", (8, 12), "did you mean 'gossip'?"),
         ("ran: node ls", "ran: node (ls", (10, 12), "not a valid regular expression"),
         ("ran: node ls", r"ran: (a)\1", (10, 12), "backreferences"),
         ("ran: node ls", "output: Ready", (10, 7), "'output' requires 'ran'"),

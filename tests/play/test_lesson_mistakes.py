@@ -24,6 +24,7 @@ from tests.play.student import take_lesson
         ("scaling", 4, "--reserve-cpu 3", "--reserve-cpu 30"),
         ("scaling", 5, "sleep 5", "docker service scale -d big=5; sleep 5"),
         ("failover", 4, "node4", "node3"),
+        ("rolling-updates", 3, "--detach", "--quiet"),
         ("placement", 1, "--replicas 4", "--replicas 5"),
         ("placement", 4, "--placement-pref spread=node.labels.zone", ""),
         ("networks", 1, "--replicas 2 --constraint node.role==worker", "--replicas 3"),
@@ -38,6 +39,10 @@ from tests.play.student import take_lesson
             "--secret-add password-2",
         ),
         ("secrets", 7, ",target=password", ""),
+        ("minority-leader", 2, "node1;", "node1; sleep 20;"),
+        ("minority-leader", 4, "sim heal;", ""),
+        ("gossip", 2, "4s", "40s"),
+        ("blue-green", 4, "--publish-rm 80", "--label-add live=no"),
     ],
 )
 def test_a_wrong_command_does_not_complete_its_step(

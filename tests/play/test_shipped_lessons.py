@@ -10,6 +10,7 @@ import pytest
 
 import simswarm
 from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons
+from simswarm.swarm.raft.log import Log
 from tests.play.student import take_lesson
 
 DOCS = Path(__file__).parents[2] / "docs" / "how-to"
@@ -45,6 +46,35 @@ def test_waiting_neither_completes_a_step_nor_prevents_it(
 ) -> None:
     recording = asyncio.run(complete(lesson, seed=seed, hesitation_seconds=seconds))
     assert f"{simswarm.run(recording).digest}" in recording
+
+
+@pytest.mark.slow
+def test_the_entry_of_the_minority_leader_is_appended_never_committed_and_overwritten() -> None:
+    lesson = load_lesson("minority-leader")
+
+    async def take() -> None:
+        async with take_lesson(lesson) as student:
+
+            async def do_step(number: int) -> list[Log]:
+                step = lesson.steps[number - 1]
+                await student.wait(20)
+                await student.type(step.node, step.command)
+                hosts = student.playground.session.world.hosts.values()
+                return [host.node.manager.replica.consensus.raw.raft.log for host in hosts]
+
+            await do_step(1)
+            minority, *_ = await do_step(2)
+            index = minority.committed + 1
+            lost = minority.entry(index)
+            minority, *majority = await do_step(3)
+            assert minority.entry(index) == lost
+            assert minority.committed < index
+            assert all(log.entry(index).term > lost.term for log in majority)
+            for log in await do_step(4):
+                assert log.committed >= index
+                assert log.entry(index).term > lost.term
+
+    asyncio.run(take())
 
 
 def test_the_example_of_the_documentation_can_be_completed(tmp_path: Path) -> None:

@@ -32,6 +32,7 @@ Pattern = Annotated[Text, AfterValidator(_require_valid_pattern)]
 Paragraph = Annotated[Text, AfterValidator(lambda text: " ".join(text.split()))]
 """Plain text on one line, in which backticks enclose code."""
 Command = Annotated[Text, AfterValidator(str.strip)]
+Layer = Literal["raft", "gossip", "requests"]
 
 
 class DoneWhen(FrozenModel):
@@ -71,6 +72,8 @@ class Step(FrozenModel):
     done_when: DoneWhen
     explanation: Paragraph | None = None
     """The text that is shown once the step is done."""
+    layer: Layer | None = None
+    """The layer that the page selects when the step begins. By default, the layer stays."""
 
 
 class Lesson(FrozenModel):

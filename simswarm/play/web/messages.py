@@ -96,6 +96,7 @@ class StepState(Struct, frozen=True):
     node: str
     command: str
     explanation: str | None
+    layer: str | None
 
 
 class LessonSummary(Struct, frozen=True):

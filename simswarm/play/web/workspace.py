@@ -106,7 +106,13 @@ class Workspace:
         self._progress.update()
         lesson, done = self._progress.lesson, self._progress.done
         steps = [
-            StepState(step.text, step.node, step.command, step.explanation if n < done else None)
+            StepState(
+                step.text,
+                step.node,
+                step.command,
+                step.explanation if n < done else None,
+                step.layer,
+            )
             for n, step in enumerate(lesson.steps)
         ]
         return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion)

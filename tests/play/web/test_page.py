@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import expect
 
 import simswarm
-from simswarm.play.lessons import load_shipped_lessons
+from simswarm.play.lessons import load_lesson, load_shipped_lessons
 from tests.browsers import open_chromium, serious_findings
 from tests.play.web.served import SERVICE, SWARM, served_page
 
@@ -240,6 +240,22 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
         for scheme in ("light", "dark"):
             tab.emulate_media(color_scheme=scheme)
             assert serious_findings(tab) == []
+
+
+@slow
+def test_a_step_selects_its_layer_and_the_student_may_choose_another(tab):
+    lesson = load_lesson("gossip")
+    selected = tab.locator("#layers [aria-pressed=true]")
+    with served_page(lessons=[lesson]) as server:
+        server.call("lesson", position=0)
+        tab.goto(server.url)
+        expect(selected).to_have_text("Gossip")
+        button(tab, "Raft").click()
+        server.run("sim speed 0; echo $((6 * 7))")
+        expect(screen(tab)).to_contain_text("42")
+        expect(selected).to_have_text("Raft")
+        server.run(lesson.steps[0].command)
+        expect(selected).to_have_text("Gossip")
 
 
 @slow

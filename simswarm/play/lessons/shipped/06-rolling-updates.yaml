@@ -39,25 +39,34 @@ steps:
       cluster: services.shop_web.images['shop/web:1'] >= 3
 
   - text: >-
-      Update to version 2, and watch the tasks. Predict: how far will the number of running tasks
-      drop during the update? It replaces one task at a time, which takes a while; the 10× button,
-      or `sim speed 10`, shortens the wait.
+      Update to version 2, and send a request every second meanwhile. Predict: which version will
+      respond, and will any request fail? (The 10× button, or `sim speed 10`, shortens the wait. If
+      you miss the update, go back with `sim rewind`.)
     node: node1
-    command: docker service update --image shop/web:2 shop_web
+    command: >-
+      docker service update --detach --image shop/web:2 shop_web; for i in $(seq 20); do curl -s
+      localhost:8080; sleep 1; done
+    layer: requests
     done_when:
-      cluster: services.shop_web.images['shop/web:2'] >= 3 && !services.shop_web.updating
+      ran: curl
+      output: (?s)\(shop/web:2\).*\(shop/web:1\)
+    explanation: >-
+      With `parallelism: 1`, the slots are updated one after another, so both versions respond for
+      a while. They must be compatible with each other.
 
-  - text: List the tasks, and compare the times at which they started and stopped.
+  - text: >-
+      Wait for the end of the update. List the tasks, and compare the times at which they started
+      and stopped.
     node: node1
-    command: docker service ps shop_web
+    command: sim wait; docker service ps shop_web
     done_when:
       ran: docker (service|stack) ps
       output: shop/web:2
+      cluster: services.shop_web.images['shop/web:2'] >= 3 && !services.shop_web.updating
     explanation: >-
-      With `parallelism: 1`, the slots are updated one after another, so both versions serve
-      requests for a while. With `order: start-first`, an old task is stopped only once its
-      replacement is healthy, so at least three tasks run at all times. With `stop-first`, the old
-      task is stopped first, which leaves a gap in its slot.
+      With `order: start-first`, an old task is stopped only once its replacement is healthy, so at
+      least three tasks run at all times. With `stop-first`, the old task is stopped first, which
+      leaves a gap in its slot.
 
   - text: >-
       Version 3 has a bug. Make its health check fail in the simulation. The warning that no service
@@ -78,7 +87,7 @@ steps:
     command: sleep 5; curl localhost:8080
     done_when:
       ran: curl
-      output: Hello from shop_web
+      output: Hello from shop_web.*shop/web:2
     explanation: A task receives requests only once it is healthy, so version 2 responded.
 
   - text: >-

@@ -1,0 +1,82 @@
+title: "Raft: a leader in the minority"
+question: What happens to a change that the leader accepts while it is cut off from the majority?
+setup:
+  - docker swarm init
+  - ssh node2 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
+  - ssh node3 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
+  - sleep 5
+  - docker service create --name web --replicas 0 nginx
+steps:
+  - text: >-
+      This swarm has three managers, and `node1` is the leader. Scale `web` to one replica, and
+      watch the managers' logs in the browser.
+    node: node1
+    command: docker service scale web=1
+    layer: raft
+    done_when:
+      cluster: services.web.desired == 1 && services.web.running == 1
+    explanation: >-
+      The leader appended your change to its log, and sent the entry to the followers. It committed
+      the entry once two of the three managers had stored it. Only then did it create a task, whose
+      progress fills the later entries.
+
+  - text: >-
+      Cut `node1` off, and ask it for five replicas. It remains the leader for only 10 to 20 s, so
+      run both commands as one line, or pause the clock first. (If you were too slow, go back with
+      `sim rewind`.) Predict: will any new task start?
+    node: node1
+    command: sim partition node1; docker service scale web=5
+    layer: raft
+    done_when:
+      ran: docker service (scale|update) .*5
+      node: node1
+      status: failure
+      output: lost leader status
+      cluster: raft.members_reachable < 3
+    explanation: >-
+      `node1` appended the entry to its log, but its messages didn't arrive. One copy out of three
+      is not a majority, so the entry was not committed, and no task was created. Your command
+      waited until `node1` noticed that it had lost its followers, and stepped down.
+
+  - text: >-
+      Give `node2` and `node3` 15 seconds to elect a leader, and ask them about `web`. If there is
+      no leader yet, ask again. Predict: one replica or five?
+    node: node2
+    command: sleep 15; docker service ls
+    layer: raft
+    done_when:
+      ran: docker service (ls|list)
+      output: web .*/1\b
+      cluster: raft.members_reachable == 2 && raft.leader != 'node1'
+    explanation: >-
+      The majority has never seen your entry. Its leader has a higher term, and has committed an
+      entry of its own at the same index. The logs now disagree.
+
+  - text: >-
+      Heal the network, wait 30 seconds, and ask `node1`. If it has no leader yet, ask again.
+      Predict: will it deliver your entry at last?
+    node: node1
+    command: sim heal; sleep 30; docker service ls
+    layer: raft
+    done_when:
+      ran: docker service (ls|list)
+      node: node1
+      output: web .*/1\b
+      cluster: raft.members_reachable == 3
+    explanation: >-
+      `node1` can't win an election, because its log ends in an older term than the others. As a
+      follower, it has replaced your entry with the leader's. No log contains the five replicas
+      anymore.
+
+  - text: Your command has failed, and Swarm doesn't retry it. Run it again.
+    node: node1
+    command: docker service scale web=5
+    layer: raft
+    done_when:
+      cluster: services.web.desired == 5 && services.web.running == 5
+    explanation: >-
+      `node1` forwarded the request to the leader. This time, the entry reached a majority.
+conclusion: >-
+  A leader in the minority can append entries, but can't commit them, so they have no effect. The
+  majority elects a new leader, whose log overwrites them after the heal. Nothing that was confirmed
+  is lost, because Swarm reports success only for a committed entry.
