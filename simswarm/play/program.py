@@ -38,7 +38,7 @@ class FrontEnd(Protocol):
         """True if a person can press Ctrl-C, which replaces the time limits of a script."""
         ...
 
-    def write(self, text: str, *, is_error: bool) -> None:
+    def write(self, text: str) -> None:
         """Display part of a command's output."""
         ...
 
@@ -111,6 +111,8 @@ class Invocation:
     """Write text to stdout. Decode binary data with `surrogateescape` to write it unchanged."""
     write_error: Callable[[str], Awaitable[None]]
     """Write text to stderr."""
+    run_builtin: Callable[[str, Sequence[str]], Awaitable[int]]
+    """Run the shell's own command of that name on this node, without input; return its status."""
     redirect_prompt: Callable[[LineReader], None]
     """Pass the prompt's next lines to a shell in a container, or its next line to a question."""
     report_target: Callable[[str], None]

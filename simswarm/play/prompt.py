@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import codecs
+import re
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -27,7 +28,7 @@ from simswarm.play.program import (
 from simswarm.play.programs import ssh
 from simswarm.play.programs.registry import PROGRAMS, SHELL_DEFINITIONS
 from simswarm.play.programs.system import MAX_SLEEP
-from simswarm.play.shell import HOME, Shell, ShellCall, Sink
+from simswarm.play.shell import HOME, MAX_OUTPUT_BYTES, Shell, ShellCall, Sink
 from simswarm.serve.app import BUG_PREFIX
 from simswarm.serve.session import MANUAL, Session
 from simswarm.swarm.base.errors import SimswarmError
@@ -36,8 +37,6 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
 MAX_COMMAND_LENGTH = 200_000
 MAX_SCRIPT_PROGRAM_CALLS = 2500
 """The most programs that one command of a script may start. At a keyboard, Ctrl-C stops a loop."""
-MAX_SCRIPT_OUTPUT = 4_000_000
-"""The most characters that one command of a script may print."""
 HISTORY_OUTPUT_LENGTH = 20_000
 HISTORY_PROGRAM_CALLS = 200
 PAUSED_ALLOWANCE: Duration = 120 * SECOND
@@ -45,6 +44,8 @@ PAUSED_ALLOWANCE: Duration = 120 * SECOND
 
 Without a limit, a service that never converges would make a paused clock race ahead.
 """
+_FILTERED_FOLLOWER = re.compile(r"\bdocker\b.*\b(events|logs|ping)\b.*[|>]")
+"""A piped or redirected command that may run until Ctrl-C, so its output can't wait for its end."""
 
 
 class _Execution:
@@ -55,7 +56,7 @@ class _Execution:
         self.drives_clock_until: Instant | None = None
         self.adapt_to_speed(session)
         self.output_tail = ""
-        self.output_length = 0
+        self.output_bytes = 0
         self.program_calls = 0
         self.last_calls: deque[ProgramCall] = deque(maxlen=HISTORY_PROGRAM_CALLS)
         self.abort: CommandError | None = None
@@ -67,17 +68,17 @@ class _Execution:
             allowance = PAUSED_ALLOWANCE if session.speed == MANUAL else 0
             self.drives_clock_until = session.now + allowance
 
-    def write(self, text: str, *, is_error: bool) -> None:
+    def write(self, text: str) -> None:
         if text:
             self.output_tail = (self.output_tail + text)[-HISTORY_OUTPUT_LENGTH:]
-            self.output_length += len(text)
-            self._front_end.write(text, is_error=is_error)
+            self.output_bytes += len(text.encode(errors="replace"))
+            self._front_end.write(text)
 
     def write_message(self, message: str) -> None:
         """Print a message of the prompt itself, on a line of its own."""
         is_line_open = bool(self.output_tail) and not self.output_tail.endswith("\n")
         if message:
-            self.write(f"\n{message}\n" if is_line_open else f"{message}\n", is_error=True)
+            self.write(f"\n{message}\n" if is_line_open else f"{message}\n")
 
 
 class Prompt:
@@ -96,6 +97,7 @@ class Prompt:
         """True if the last command was an `exit` with no `ssh` or container to return from."""
         commands = {name: partial(self._call_program, name) for name in PROGRAMS}
         self._shell = Shell(playground.files, commands)
+        self._shell.set_visible("docker", is_visible=False)
         self._is_shell_prepared = False
         self._reader: LineReader | None = None
         self._status = 0
@@ -186,13 +188,13 @@ class Prompt:
             text = "__reader"
         if (error := self._shell.find_syntax_error(text)) is not None:
             raise CommandError(f"bash: {error}", USAGE)
+        is_live = self._front_end.is_interactive and bool(_FILTERED_FOLLOWER.search(text))
+        # bashkit holds back the output of a redirected script, such as `/usr/bin/docker`.
+        self._shell.set_visible("docker", is_visible=is_live)
         if execution.abort is not None:
             raise execution.abort
         result = await self._shell.execute(
-            text,
-            self._create_sink(execution, is_error=False),
-            self._create_sink(execution, is_error=True),
-            previous_status=self._status,
+            text, partial(self._write, execution), previous_status=self._status, is_live=is_live
         )
         login = ssh.read_login(self._shell, self._playground.nodes)
         self.node, self.has_logged_out = login.node or self._home_node, login.has_logged_out
@@ -211,18 +213,11 @@ class Prompt:
         await self._shell.execute_silently(f"{definitions}\n{ssh.format_login_script(self.node)}")
         self._is_shell_prepared = True
 
-    def _create_sink(self, execution: _Execution, *, is_error: bool) -> Sink:
-        # A chunk may end in the middle of a character.
-        decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
-
-        async def write(data: bytes) -> None:
-            if execution.abort is not None:
-                return
-            execution.write(decoder.decode(data), is_error=is_error)
-            if not self._front_end.is_interactive and execution.output_length > MAX_SCRIPT_OUTPUT:
-                self._abort(_build_limit_error(f"printed over {MAX_SCRIPT_OUTPUT:,} characters"))
-
-        return write
+    def _write(self, execution: _Execution, text: str) -> None:
+        if execution.abort is None:
+            execution.write(text)
+            if execution.output_bytes > MAX_OUTPUT_BYTES:
+                self._abort(_build_limit_error(f"printed over {MAX_OUTPUT_BYTES:,} bytes"))
 
     async def _call_reader(self, reader: LineReader, line: str, call: ShellCall) -> int:
         async def run_line(invocation: Invocation) -> int:
@@ -246,6 +241,7 @@ class Prompt:
         targets: list[str] = []
         invocation = self._build_invocation(call, execution, targets.append)
         self._program_tasks.add(asyncio.current_task())
+        started = self._playground.session.now
         try:
             return await program(invocation)
         except BrokenPipeError:  # The reader, such as `head`, has all that it needs.
@@ -256,6 +252,8 @@ class Prompt:
             return failure.status
         finally:
             self._program_tasks.discard(asyncio.current_task())
+            if self._playground.session.now != started:  # Another prompt may have run meanwhile.
+                ssh.write_hostname_files(self._playground.files, invocation.node)
             node = targets[-1] if targets else invocation.node
             execution.last_calls.append(ProgramCall(node, name, call.arguments))
             if name == "sim" and self._playground.session.speed != speed:
@@ -278,25 +276,38 @@ class Prompt:
         def encode_to(sink: Sink) -> Callable[[str], Awaitable[None]]:
             return lambda text: sink(_encode_output(text))
 
+        async def run_builtin(name: str, arguments: Sequence[str]) -> int:
+            variables = {**call.environment, "HOSTNAME": node}
+            inner = replace(
+                call, arguments=arguments, environment=variables, read_input=_read_nothing
+            )
+            return await self._shell.run_builtin(name, inner)
+
         def redirect_prompt(reader: LineReader) -> None:
             self._reader = reader
 
         environment = dict(call.environment)
         node = environment.pop(ssh.NODE_VARIABLE, "")
+        node = node if node in self._playground.nodes else self.node
         return Invocation(
             playground=self._playground,
             front_end=self._front_end,
-            node=node if node in self._playground.nodes else self.node,
+            node=node,
             arguments=call.arguments,
             environment=environment,
             directory=call.directory,
             read_input=call.read_input,
             write=encode_to(call.write),
             write_error=encode_to(call.write_error),
+            run_builtin=run_builtin,
             redirect_prompt=redirect_prompt,
             report_target=report_target,
             drives_clock_until=execution.drives_clock_until,
         )
+
+
+async def _read_nothing() -> bytes:
+    return b""
 
 
 def _encode_output(text: str) -> bytes:

@@ -55,8 +55,8 @@ class Terminal:
         self._has_unknown_command = False
         self._has_unfinished_lesson = False
 
-    def write(self, text: str, *, is_error: bool) -> None:
-        """Print part of a command's output. Errors use the same stream, to keep their order."""
+    def write(self, text: str) -> None:
+        """Print part of a command's output."""
         self._output.write(text)
         self._output.flush()
         self._is_line_open = not text.endswith("\n")
@@ -108,9 +108,9 @@ class Terminal:
         """Run a command, and print its exit status unless it is 0."""
         status = await self.prompt.execute(command)
         if self._is_line_open:
-            self.write("\n", is_error=False)
+            self.write("\n")
         if status:
-            self.write(f"[exit {status}]\n", is_error=False)
+            self.write(f"[exit {status}]\n")
         # At a keyboard, the user has already seen and corrected the typo.
         self._has_unknown_command |= status == NOT_FOUND and not self.is_interactive
         self._report_violations()
@@ -137,7 +137,7 @@ async def run_script(terminal: Terminal, lines: Iterable[str]) -> None:
     """Run every command of a script, and print each command's first line before its output."""
     for command in split_commands(lines, terminal.prompt):
         first_line = command.partition("\n")[0]
-        terminal.write(f"{terminal.prompt.node}$ {first_line}\n", is_error=False)
+        terminal.write(f"{terminal.prompt.node}$ {first_line}\n")
         await terminal.run_command(command)
     terminal.report_unfinished_lesson()
 
@@ -157,12 +157,12 @@ def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | No
             try:
                 command = next(split_commands(_read_typed_lines(terminal), terminal.prompt), None)
             except KeyboardInterrupt:
-                terminal.write("^C\n", is_error=False)
+                terminal.write("^C\n")
                 portal.call(terminal.prompt.interrupt)
                 continue
             except EOFError:
                 # Like `exit`, Ctrl-D leaves only the innermost question, container or `ssh`.
-                terminal.write("\n", is_error=False)
+                terminal.write("\n")
                 command = None if terminal.prompt.is_asking else "exit 0"
                 portal.call(terminal.prompt.interrupt)
             if command is not None:
@@ -184,7 +184,7 @@ def _run_interruptibly(portal: BlockingPortal, terminal: Terminal, command: str)
         try:
             return running.result()
         except KeyboardInterrupt:
-            terminal.write("\n", is_error=False)
+            terminal.write("\n")
             portal.call(terminal.prompt.interrupt)
 
 

@@ -26,7 +26,7 @@ STATUSES = {
 
 @pytest.mark.slow
 def test_a_failure_of_docker_has_another_status_than_that_of_a_container() -> None:
-    lines = {f"{command} 2>/dev/null; echo $?": status for command, status in STATUSES.items()}
+    lines = {f"{command}; echo $?": status for command, status in STATUSES.items()}
     script = "\n".join(["docker swarm init", "docker run -d --name own nginx", *lines])
     transcript = run_script(script, nodes=["node1"])
     assert {line: int(transcript.output(line).split()[-1]) for line in lines} == lines

@@ -211,7 +211,7 @@ class _SetupFrontEnd:
     def __init__(self) -> None:
         self.last_output = ""
 
-    def write(self, text: str, *, is_error: bool) -> None:
+    def write(self, text: str) -> None:
         self.last_output = (self.last_output + text)[-self._KEPT_CHARACTERS :]
 
     def clear(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 
 from simswarm.play.program import Invocation, Program, build_not_simulated_error
@@ -9,6 +10,7 @@ from simswarm.play.programs import ssh, system, watch
 from simswarm.play.programs.docker import docker
 from simswarm.play.programs.local.curl import curl
 from simswarm.play.programs.simulation import format_sim_help, sim
+from simswarm.play.shell import define_relay
 
 _HELP = """\
 Commands on the current node:
@@ -54,6 +56,7 @@ def _leave_out(name: str, alternative: str) -> Program:
 PROGRAMS: Mapping[str, Program] = {
     "clear": _clear_screen,
     "curl": curl,
+    "date": system.date,
     "docker": docker,
     "docker-compose": _leave_out("docker-compose", "docker stack deploy"),
     "docker-machine": _leave_out("docker-machine", "ssh NODE"),
@@ -67,6 +70,8 @@ PROGRAMS: Mapping[str, Program] = {
     "sleep": system.sleep,
     "systemctl": system.systemctl,
     "timeout": _leave_out("timeout", "Ctrl-C; in a script, commands end at a time limit"),
+    "uname": system.uname,
+    "uptime": _leave_out("uptime", "date or sim status"),
     "vi": system.edit,
     "vim": system.edit,
     "watch": _leave_out("watch in a child shell", "'source' to run the script"),
@@ -76,5 +81,12 @@ PROGRAMS: Mapping[str, Program] = {
     "__plan_watch": watch.plan_watch,
 }
 """The programs by name. Names that start with `__` serve `SHELL_DEFINITIONS`."""
-SHELL_DEFINITIONS = ssh.DEFINITIONS + watch.DEFINITIONS
+_RELAYED = ("curl", "sim", "__reader")
+"""The other programs that write to both streams, or that wait after they have written."""
+_DOCKER_EXECUTABLE = f'#!/bin/bash\n{define_relay("docker")}docker "$@"\n'
+"""A file instead of a function, which a child shell such as `bash setup.sh` wouldn't inherit."""
+SHELL_DEFINITIONS = (
+    f"printf %s {shlex.quote(_DOCKER_EXECUTABLE)} > /usr/bin/docker; chmod +x /usr/bin/docker\n"
+    + "".join([ssh.DEFINITIONS, watch.DEFINITIONS, *map(define_relay, _RELAYED)])
+)
 """The commands that must be written in the shell's own language."""

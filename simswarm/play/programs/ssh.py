@@ -8,18 +8,24 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from simswarm.files.problems import did_you_mean
 from simswarm.play.program import CommandError, Invocation
-from simswarm.play.shell import Shell
+from simswarm.play.shell import HOSTNAME_FILES, MemoryFiles, Shell
 
 NODE_VARIABLE = "SIMSWARM_NODE"
 PLAN_PROGRAM = "__plan_ssh"
 SSH_FAILURE = 255
 _OPTIONS_WITH_VALUE = ("-i", "-l", "-o", "-p", "-F")
 
-_LOGIN_FUNCTION = f'__login() {{ export {NODE_VARIABLE}="$1"; HOSTNAME="$1"; }}'
+_LOGIN_FUNCTION = f"""__login() {{
+    export {NODE_VARIABLE}="$1"; HOSTNAME="$1"
+    {"; ".join(f'echo "$1" >| {path}' for path in HOSTNAME_FILES)}
+    return "${{2:-0}}"
+}}"""
+"""`__login NODE [STATUS]` makes a node the current one, and returns the status."""
 _EXECUTABLE = f"""#!/bin/bash
 {_LOGIN_FUNCTION}
 code=$(__plan_ssh "$@") || exit
@@ -61,6 +67,13 @@ def format_login_script(node: str) -> str:
     )
 
 
+def write_hostname_files(files: MemoryFiles, node: str) -> None:
+    """Put a node's name into `/etc/hostname` and its equivalent in `/proc`."""
+    for path in HOSTNAME_FILES:
+        with suppress(OSError):  # The user has filled the file system, or replaced the file.
+            files.write(path, f"{node}\n".encode())
+
+
 def read_login(shell: Shell, nodes: Collection[str]) -> Login:
     """Return the node that a shell is on, and whether its last command logged out."""
     node = shell.get_variable(NODE_VARIABLE)
@@ -79,7 +92,8 @@ async def plan_ssh(invocation: Invocation) -> int:
     command = " ".join(_skip_options(words[1:]))
     command = command or (await invocation.read_input()).decode(errors="replace")
     if command:
-        await invocation.print(f"(__login {node}; eval {shlex.quote(command)})")
+        back = f"__login {shlex.quote(invocation.node)} $?"
+        await invocation.print(f"(__login {node}; eval {shlex.quote(command)}); {back}")
     else:
         current = shlex.quote(f"{invocation.node} ")
         await invocation.print(f'__previous_nodes={current}"$__previous_nodes"; __login {node}')

@@ -1,8 +1,9 @@
-"""Implement a node's system commands: `hostname`, `sleep`, `systemctl` and the editors."""
+"""Implement a node's system commands, such as `hostname`, `date`, `sleep` and `systemctl`."""
 
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime
 
 from simswarm.play.program import CommandError, Invocation, build_not_simulated_error
 from simswarm.serve.endpoints.simulation_control import inject_event, parse_event
@@ -28,6 +29,45 @@ async def hostname(invocation: Invocation) -> int:
         case _:
             raise CommandError("usage: hostname [-i]; `simswarm play --nodes` names the nodes")
     return 0
+
+
+async def uname(invocation: Invocation) -> int:
+    """Run the shell's `uname` with the node's name."""
+    return await invocation.run_builtin("uname", invocation.arguments)
+
+
+async def date(invocation: Invocation) -> int:
+    """Run the shell's `date` on the node's simulated wall clock."""
+    playground = invocation.playground
+    now = playground.engines.hosts[invocation.node].wall(playground.session.world.t)
+    description, others = "now", []
+    words = iter(invocation.arguments)
+    for word in words:
+        if option := re.fullmatch(r"(?:-([uR]*)d|--date=?)(.*)", word):
+            description = option[2] or next(words, "")
+            others += [f"-{flag}" for flag in option[1] or ""]
+        elif re.match(r"-[uR]*r|--ref", word):
+            raise build_not_simulated_error("the times of files")
+        else:
+            others.append(word)
+    moment = _anchor_date(description, datetime.fromtimestamp(now // SECOND, UTC), now % SECOND)
+    return await invocation.run_builtin("date", ["-d", moment, *others])
+
+
+def _anchor_date(description: str, now: datetime, nanoseconds: int) -> str:
+    """Rewrite the value of `date -d` so that it doesn't refer to the real clock."""
+    if re.match(r"@|\d{4}-\d\d-\d\d", description):
+        return description
+    anchor = f"{now:%F %T}.{nanoseconds:09} UTC"
+    if description in ("now", "today"):
+        return anchor
+    description = {"yesterday": "-1 day", "tomorrow": "+1 day"}.get(description, description)
+    if offset := re.fullmatch(r"([+-]?)(\d+ +[a-z]+)( +ago)?", description):
+        return f"{anchor} {'-' if (offset[1] == '-') != bool(offset[3]) else '+'} {offset[2]}"
+    raise CommandError(
+        f"date: invalid date '{description}'; expected a form such as '2026-01-31 12:00', "
+        "'@1767225600' or '5 minutes ago'"
+    )
 
 
 def parse_sleep_time(program: str, text: str) -> Duration:

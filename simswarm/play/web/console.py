@@ -152,9 +152,9 @@ class Console:
         """Discard the prompts, and return the cancelled tasks that ran their commands."""
         return [task for queue in (self.keyboard, self.buttons) if (task := queue.close())]
 
-    def write(self, text: str, *, is_error: bool) -> None:
+    def write(self, text: str) -> None:
         """Add part of a command's output to the transcript."""
-        self.transcript.append("error" if is_error else "output", text)
+        self.transcript.append("output", text)
 
     def clear(self) -> None:
         """Erase the transcript."""

@@ -14,7 +14,7 @@ MAX_INPUT_LENGTH = 100_000
 
 Input: TypeAlias = Annotated[str, Meta(max_length=MAX_INPUT_LENGTH)]
 Name: TypeAlias = Annotated[str, Meta(min_length=1, max_length=1000)]
-EntryKind: TypeAlias = Literal["input", "output", "error", "status", "notice", "clear"]
+EntryKind: TypeAlias = Literal["input", "output", "status", "notice", "clear"]
 
 
 class PollRequest(Struct, frozen=True):

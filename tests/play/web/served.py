@@ -74,7 +74,7 @@ class ServedPage:
         """Return a console's transcript as a terminal would show it."""
         return "".join(
             entry["text"]
-            if entry["kind"] in ("output", "error", "clear")
+            if entry["kind"] in ("output", "clear")
             else f"{entry.get('label', '')}{entry['text']}\n"
             for entry in self.read_console(name)["entries"]
         )

@@ -17,7 +17,7 @@ class Screen {
 
   add(entries) {
     for (const { number, kind, text, label } of entries) {
-      if (kind === "output" || kind === "error") this.write(kind, text, number);
+      if (kind === "output") this.write(text, number);
       else if (kind === "clear") this.clear();
       else this.addLine(kind, label && html("span", "prompt-label", label), text);
     }
@@ -29,10 +29,10 @@ class Screen {
     return this.element.appendChild(html("div", `line ${kind}`, content));
   }
 
-  write(kind, text, number) {
+  write(text, number) {
     for (const part of text.split(/(?<=\n)/).slice(-MAX_LINES)) {
       const isContinued = this.openLine?.textContent.length < MAX_LINE_LENGTH;
-      const line = isContinued ? this.openLine : this.addLine(kind);
+      const line = isContinued ? this.openLine : this.addLine("output");
       line.textContent += part.replace("\n", "");
       line.classList.toggle("row", TABLE_ROW.test(line.textContent));
       this.openLine = part.endsWith("\n") ? null : line;
