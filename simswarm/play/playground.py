@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple, Self
 
+from simswarm.play.raft_history import RaftHistory
 from simswarm.play.shell import MemoryFiles
 from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
 from simswarm.scenario.grammar.moments import AfterEvent
@@ -107,8 +108,8 @@ def load_start_scenario(
 class Playground:
     """A simulated cluster that several prompts control. Use it as an async context manager.
 
-    `session` and `engines` are replaced by `rewind` and `restart`, so don't keep them across
-    commands.
+    `session`, `engines` and `raft` are replaced by `rewind` and `restart`, so don't keep them
+    across commands.
     """
 
     def __init__(
@@ -122,7 +123,8 @@ class Playground:
             files: The initial files; by default there are none.
         """
         self._start_time = scenario.until or 0
-        self.engines = Engines(Session(scenario, speed))
+        self.raft = RaftHistory()
+        self.engines = Engines(Session(scenario, speed, self.raft.attach))
         self.files = files or MemoryFiles()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
         self.differs_from_recording = False
@@ -210,7 +212,8 @@ class Playground:
 
     async def _replace_session(self, scenario: Scenario, end: Instant, state: ApiState) -> None:
         """Replay a scenario up to `end`, and switch to it. A cancellation keeps the old session."""
-        engines = Engines(Session(scenario, self.session.speed), state)
+        raft = RaftHistory()
+        engines = Engines(Session(scenario, self.session.speed, raft.attach), state)
         await self._stop_clock()
         try:
             await self._replay(engines.session, end)
@@ -218,6 +221,7 @@ class Playground:
                 interrupt()
             engines.session.set_speed(self.session.speed)
             self.engines, engines = engines, self.engines
+            self.raft = raft
             self.generation += 1
             self.replaced_at = end
             self._release_ports()

@@ -37,6 +37,7 @@ from simswarm.swarm.model.strategies import Strategy
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
 from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.world import World
 
 PartT = TypeVar("PartT")
 
@@ -100,17 +101,22 @@ class Session:
     Simulated time advances only while the `run` coroutine is running.
     """
 
-    def __init__(self, scenario: Scenario, speed: float) -> None:
+    def __init__(
+        self, scenario: Scenario, speed: float, observe: Callable[[World], None] | None = None
+    ) -> None:
         """Create the simulation, and bootstrap the swarm that the scenario describes.
 
         Args:
             scenario: The scenario to serve.
             speed: Simulated seconds per real second, `MANUAL` or `MAX`.
+            observe: A function that adds observers to the world before its nodes boot.
 
         Raises:
             FailedPrecondition: The scenario has `begin: converged`, but the swarm doesn't converge.
         """
         self.runner = ScenarioRunner(scenario)
+        if observe is not None:
+            observe(self.runner.world)
         self.runner.form()
         if self.runner.begin_failure:
             raise FailedPrecondition(f"begin: {self.runner.begin_failure}")

@@ -39,6 +39,8 @@ CLICKS = {
     # The card changes only after the machine has booted, which takes simulated seconds.
     "click Restart": ("[aria-label='Restart node5']", "[role=log]", " s: restart node5"),
     "click a line of the story": (".story li:nth-child(9) button", ".looking-back", ""),
+    "click Raft": ("#layers [value=raft]", ".entry", ""),
+    "click a log entry": (".entry:last-child", ".layer-caption", "On node1"),
     "click Back to live": ("#live", "body:not(.looking-back)", ""),
 }
 """The element to click, the element that shows the result, and a part of the result's text."""

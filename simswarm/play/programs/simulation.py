@@ -18,7 +18,7 @@ from simswarm.serve.endpoints.simulation_control import (
     list_violations,
     parse_event,
 )
-from simswarm.serve.session import MAX, parse_speed
+from simswarm.serve.session import MANUAL, MAX, parse_speed
 from simswarm.swarm.base.time import SECOND, Duration, Instant, parse_duration
 
 USAGES = {
@@ -31,12 +31,16 @@ USAGES = {
     "event": ("'YAML'", "inject any scenario event, such as '{crash: leader, for: 30s}'"),
     "wait": ("", "run until the swarm has converged, for at most 10 minutes"),
     "speed": ("FACTOR", "set the speed of the clock; 0 pauses it"),
+    "step": ("", "pause the clock, and run to the next event, such as a vote"),
     "rewind": ("30s | --to 53s", "go back in time; files and variables stay"),
     "status": ("", "print the time, the leader and the active faults"),
     "explain": ("task NAME", "print a task's path from the API to its container"),
     "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
 }
 """The arguments and the summary of each subcommand."""
+_STEP_LIMIT: Duration = 60 * SECOND
+_STEP_RECORDS = ("event", "engine.container", "gossip.member")
+"""The kinds of trace records that end a step, in addition to what happens in Raft."""
 _FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")
 
 
@@ -65,6 +69,8 @@ async def sim(invocation: Invocation) -> int:
             await _wait_until_converged(invocation)
         case ["speed", factor]:
             _set_speed(invocation, factor)
+        case ["step"]:
+            await _step(invocation)
         case ["rewind", "--to", moment]:
             await _rewind(invocation, _parse_time(moment))
         case ["rewind", span]:
@@ -135,6 +141,22 @@ def _set_speed(invocation: Invocation, text: str) -> None:
     # In a script, time passes only inside commands, so that its output is reproducible.
     if invocation.front_end.is_interactive:
         invocation.playground.session.set_speed(speed)
+
+
+async def _step(invocation: Invocation) -> None:
+    """Pause the clock, and run until something other than a heartbeat happens."""
+    session, raft = invocation.playground.session, invocation.playground.raft
+    session.set_speed(MANUAL)
+    world, count, end = session.world, raft.event_count, session.now + _STEP_LIMIT
+    while session.now < end:
+        first_record = len(world.trace)
+        due = int(min(world.env.next_due() - world.origin, end))
+        await session.advance(max(due - session.now, 1))
+        records = world.trace[first_record:]
+        if raft.event_count > count or any(record.kind in _STEP_RECORDS for record in records):
+            await invocation.print(f"paused at {session.now / SECOND:.4f} s")
+            return
+    await invocation.print(f"nothing but heartbeats until {_format_time(session.now)}")
 
 
 def _parse_time(text: str) -> Duration:

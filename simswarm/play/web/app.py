@@ -35,6 +35,7 @@ _SCRIPTS = (
     "files.js",
     "guide.js",
     "layers.js",
+    "raft.js",
     "gossip.js",
     "requests.js",
     "cluster.js",

@@ -7,6 +7,7 @@ from typing import Annotated, Literal, TypeAlias
 from msgspec import Meta, Raw, Struct
 
 from simswarm.play.election_timers import ElectionTimer
+from simswarm.play.raft_history import RaftMoment
 from simswarm.swarm.base.values import Labels
 
 MAX_INPUT_LENGTH = 100_000
@@ -18,10 +19,12 @@ EntryKind: TypeAlias = Literal["input", "output", "status", "notice", "clear"]
 
 
 class PollRequest(Struct, frozen=True):
-    """A request for what has changed. Both fields are from the previous `Update`, if any."""
+    """A request for what has changed. The cursor and version are from the previous `Update`."""
 
     cursor: int | None = None
     run_version: int | None = None
+    past: int | None = None
+    """The time at which the user is looking back, or None if the view is live."""
 
 
 class ConsoleRequest(Struct, frozen=True):
@@ -145,6 +148,8 @@ class Update(Struct, frozen=True):
     """The completed share of a running rewind or restart, from 0 to 1."""
     violations: list[str]
     timers: list[ElectionTimer]
+    raft: RaftMoment
+    """The managers' logs and messages at the time that the page displays."""
     nodes: list[NodeDetails]
     services: list[ServiceDetails]
     run_version: int

@@ -18,6 +18,7 @@ from simswarm.play.web.run_feed import RunFeed
 from simswarm.play.web.transcript import Outbox
 from simswarm.report.viewer.tracks import natural_sort_key, to_milliseconds
 from simswarm.serve.endpoints.simulation_control import list_violations
+from simswarm.swarm.base.time import MILLISECOND
 
 _SHOWN_VIOLATIONS = 3
 
@@ -78,6 +79,7 @@ class Workspace:
         playground, session, cursor = self.playground, self.playground.session, request.cursor
         self._match_consoles_to_nodes()
         self._feed.refresh(session)
+        shown = session.now if request.past is None else request.past * MILLISECOND
         replay = playground.replay_progress
         catalogue = [LessonSummary(lesson.title, lesson.question) for lesson in self.lessons]
         # A page that has just been loaded must not repeat earlier downloads.
@@ -92,6 +94,7 @@ class Workspace:
             timers=read_election_timers(session),
             nodes=read_node_details(session),
             services=read_service_details(session),
+            raft=playground.raft.read(shown),
             run_version=self._feed.version,
             run=Raw(b"null" if request.run_version == self._feed.version else self._feed.json),
             consoles=[console.read_state(cursor) for console in self._consoles.values()],

@@ -1104,6 +1104,13 @@ function stepWords({ node, text, fault, origin, duplicate }) {
   return [!fault && html("span", "muted", who), text, duplicate && " (duplicate)"];
 }
 
+const entryTitle = (index, term, commit) => `entry ${index}, term ${term}, ${index <= commit ? "" : "not "}committed`;
+
+/** Draw a log entry as a box with its term, solid if it is committed, and its index. */
+function entryBox(index, term, commit) {
+  return [html("span", { class: index <= commit ? "task committed" : "task", style: hue(term) }, `${term}`), html("small", {}, `${index}`)];
+}
+
 /** Draw a member with the end of its log. Equal indexes of all members are in one column. */
 function memberCard(name, state, log, longest) {
   const { role, commit, compacted } = state;
@@ -1113,10 +1120,8 @@ function memberCard(name, state, log, longest) {
   const entries = [];
   for (let index = Math.max(base, compacted) + 1; index <= last; index++) {
     const term = log[index - compacted - 1];
-    const title = `entry ${index}, term ${term}, ${index <= commit ? "" : "not "}committed`;
-    entries.push(html("div", { role: "img", title, style: { "grid-column": index - base } },
-      html("span", { class: index <= commit ? "task committed" : "task", style: hue(term) }, `${term}`),
-      html("small", {}, `${index}`)));
+    const title = entryTitle(index, term, commit);
+    entries.push(html("div", { role: "img", title, style: { "grid-column": index - base } }, entryBox(index, term, commit)));
   }
   const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
   let index = compacted;

@@ -26,7 +26,7 @@ class RequestError extends Error {
 class Connection {
   /** `onUpdate(update)` receives each poll's result, and `onFailure(error)` each failure to poll. */
   constructor(token, { onUpdate, onFailure }) {
-    Object.assign(this, { token, onUpdate, onFailure, known: {}, hurryUntil: 0, lastAction: Promise.resolve() });
+    Object.assign(this, { token, onUpdate, onFailure, known: {}, past: null, hurryUntil: 0, lastAction: Promise.resolve() });
   }
 
   async request(path, body = {}) {
@@ -49,6 +49,13 @@ class Connection {
     return action;
   }
 
+  /** Ask for the data of the time `past` from now on, or for that of the present if it is null. */
+  lookAt(past) {
+    if (past === this.past) return;
+    this.past = past;
+    this.hurry();
+  }
+
   hurry() {
     this.hurryUntil = performance.now() + HURRY_MS;
     this.wake?.();
@@ -67,7 +74,7 @@ class Connection {
   /** Poll once, and return the time until the next poll. */
   async poll() {
     try {
-      const update = await this.request("poll", this.known);
+      const update = await this.request("poll", { ...this.known, past: this.past });
       this.known = { cursor: update.cursor, run_version: update.run_version };
       this.onUpdate(update);
       return performance.now() < this.hurryUntil ? HURRIED_POLL_MS : POLL_MS;

@@ -2,14 +2,17 @@
 
 /**
  * The layers by name. A layer's script registers an object with any of these methods. Their `frame`
- * has the displayed time `t`, `isLive`, the `nodes` at that time, the `run`, and the newest `update`.
+ * has the displayed time `t`, `isLive`, the `nodes` at that time, the `run`, the newest `update`,
+ * and a function to `redraw` the layer.
  *
  * - `card(node, frame)` returns the elements for a node's card.
  * - `arrows(frame)` returns the messages between the cards; see `LayerView.arrow`.
+ * - `countTracks(frame)` returns the number of arrows above each other that need room; by default 1.
  * - `caption(frame)` returns the elements for the line below the cards, such as a legend.
  */
 const LAYERS = { tasks: {}, raft: {}, gossip: {}, requests: {} };
-const LOST_AT = 0.6; // the share of its way after which a lost message ends
+const LOST_AT = 0.85; // the share of its way after which a lost message ends
+const [TRACK_SPACING, MAX_TRACK_HEIGHT] = [9, 22]; // of arrows beside and above each other, in pixels
 
 class LayerView {
   /** `view` is the `RunView` whose cards are drawn on, and `onChoose()` is called when `name` has changed. */
@@ -51,28 +54,50 @@ class LayerView {
   draw(frame) {
     this.frame = frame;
     const layer = LAYERS[this.name];
+    frame.redraw = () => this.draw(this.frame);
+    this.view.sides.style.setProperty("--tracks", layer.countTracks?.(frame) ?? (layer.arrows ? 1 : 0));
     for (const node of frame.nodes) updateChildren(this.slots.get(node.name), layer.card?.(node, frame));
     updateChildren(this.caption, layer.caption?.(frame));
     const isShown = (name) => frame.nodes.some((node) => node.name === name);
     const arrows = (layer.arrows?.(frame) ?? []).filter(({ from, to }) => from !== to && isShown(from) && isShown(to));
-    updateChildren(this.arrows, arrows.map((arrow) => this.arrow(arrow)));
+    updateChildren(this.arrows, this.assignTracks(arrows).map(({ arrow, track }) => this.arrow(arrow, track)));
   }
 
   /**
-   * Draw a message between the cards of the nodes `from` and `to`, with a short `label`. `kind` is a
+   * Draw a message from the card of the node `from` to that of `to`, with a short `label`. `kind` is a
    * CSS class. If it `isLost`, it ends in a cross. An arrow with a new `key` travels along its way.
    */
-  arrow({ key, from, to, label, kind = "", isLost = false }) {
+  arrow({ key, from, to, label, kind = "", isLost = false }, track) {
     const origin = this.arrows.getBoundingClientRect();
-    const [[x0, y0], [x1, y1]] = [from, to].map((name) => {
-      const { left, width, top } = this.view.cards.get(name).getBoundingClientRect();
-      return [left + width / 2 - origin.left, top - origin.top];
-    });
-    const share = isLost ? LOST_AT : 1;
-    const [x, y] = [x0 + share * (x1 - x0), y0 + share * (y1 - y0)];
+    const [start, end] = [from, to].map((name) => this.view.cards.get(name).getBoundingClientRect());
+    // A higher track is nearer to the far side of its cards, so that arrows don't cross.
+    const inset = (Math.sign(end.left - start.left) || 1) * (2 - track) * TRACK_SPACING;
+    const [x0, x1] = [(start.left + start.right) / 2 + inset - origin.left, (end.left + end.right) / 2 - inset - origin.left];
+    const y = this.view.sides.getBoundingClientRect().top - origin.top - (track + 0.6) * this.trackHeight;
+    const stop = isLost ? x0 + LOST_AT * (x1 - x0) : x1;
+    const d = `M${x0} ${start.top - origin.top}V${y}H${stop}${isLost ? "" : `V${end.top - origin.top}`}`;
     return svg("g", { class: `message ${kind}${isLost ? " lost" : ""}`, "data-key": key, role: "listitem" },
       svg("title", {}, `${from} to ${to}: ${label}${isLost ? " (lost)" : ""}`),
-      svg("path", { d: `M${x0} ${y0}L${x} ${y}` }),
-      svg("text", { x, y }, `${isLost ? "✕ " : ""}${label}`));
+      svg("path", { d }),
+      svg("path", { class: "head", style: { "offset-path": `path("${d}")` }, d: isLost ? "M-4 -4l8 8m0 -8l-8 8" : "M-1 0l-7 -4v8z" }),
+      svg("text", { x: (x0 + stop) / 2, y: y - 3 }, label));
+  }
+
+  /** Give each arrow a track above the cards: the lowest one that is free, beginning with the shortest arrow. */
+  assignTracks(arrows) {
+    const taken = [];
+    const spans = arrows.map((arrow) => {
+      const ends = [arrow.from, arrow.to].map((name) => this.view.cards.get(name).getBoundingClientRect().left);
+      return { arrow, left: Math.min(...ends), right: Math.max(...ends) + (ends[0] === ends[1]) };
+    });
+    for (const span of spans.toSorted((a, b) => a.right - a.left - (b.right - b.left))) {
+      span.track = 0;
+      while (taken.some(({ track, left, right }) => track === span.track && left < span.right && span.left < right)) span.track++;
+      taken.push(span);
+    }
+    // The room above the cards is fixed, so that they don't move; many tracks are closer together.
+    const room = parseFloat(getComputedStyle(this.view.sides).marginTop);
+    this.trackHeight = Math.min(room / (Math.max(0, ...taken.map(({ track }) => track)) + 1.2), MAX_TRACK_HEIGHT);
+    return spans;
   }
 }

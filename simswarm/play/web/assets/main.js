@@ -1,6 +1,6 @@
 // Connects the toolbar, the cluster, the prompts and the guide to the server.
 
-const SPEEDS = [1, 10, 100];
+const SPEEDS = [0.1, 1, 10, 100];
 const SAVED_NAME = "session.yaml";
 
 /** The handle between the cluster and the prompts, which divides the height of the page. */
@@ -10,9 +10,15 @@ class Divider {
     element.onpointerdown = (event) => element.setPointerCapture(event.pointerId);
     element.onpointermove = ({ pointerId, clientY }) => {
       const { bottom, height } = container.getBoundingClientRect();
-      if (element.hasPointerCapture(pointerId)) this.resize((100 * (bottom - clientY)) / height);
+      if (element.hasPointerCapture(pointerId)) this.move((100 * (bottom - clientY)) / height);
     };
-    element.onkeydown = ({ key }) => this.resize(this.percent + ({ ArrowUp: 5, ArrowDown: -5 }[key] ?? 0));
+    element.onkeydown = ({ key }) => this.move(this.percent + ({ ArrowUp: 5, ArrowDown: -5 }[key] ?? 0));
+  }
+
+  /** Resize on behalf of the user, whose choice then stays. */
+  move(percent) {
+    this.isMoved ||= percent !== this.percent;
+    this.resize(percent);
   }
 
   resize(percent) {
@@ -33,10 +39,11 @@ class PlaygroundPage {
     const run = (command) => this.workbench.run(command);
     this.cluster = new ClusterPanel({ run, onSeek: () => this.drawToolbar() });
     this.divider = new Divider(byId("divider"), byId("playground"));
-    this.runningSpeed = SPEEDS[0]; // the speed at which a paused clock resumes
+    this.runningSpeed = 1; // the speed at which a paused clock resumes
     setChildren(byId("speeds"), SPEEDS.map((speed) =>
       html("button", { class: "button", onclick: () => run(`sim speed ${speed}`) }, `${speed}×`)));
     byId("pause").onclick = () => run(`sim speed ${this.state.speed ? 0 : this.runningSpeed}`);
+    byId("step").onclick = () => run("sim step");
     byId("save").onclick = () => run(`sim save ${SAVED_NAME}`);
     byId("rewind").onclick = () => run(`sim rewind --to ${this.cluster.past / 1000}s`);
     byId("live").onclick = () => this.cluster.lookAt(null);
@@ -65,9 +72,7 @@ class PlaygroundPage {
     this.drawToolbar();
     this.showBanner("violations", update.violations.length > 0 &&
       `An invariant has been violated: ${update.violations.join("; ")}. Save the session to reproduce it.`);
-    if (previous) return;
-    this.divider.resize(update.consoles.length > MAX_COLUMNS ? 38 : 44); // two rows of cards need more room
-    this.workbench.restore();
+    if (!previous) this.workbench.restore();
   }
 
   drawGuide() {
@@ -83,6 +88,10 @@ class PlaygroundPage {
   drawToolbar() {
     const { now, speed, replayed } = this.state;
     const { past, summary } = this.cluster;
+    this.connection.lookAt(past);
+    // Two rows of cards need more room, and so do the logs and messages of Raft.
+    const share = this.cluster.layers.name === "raft" ? 31 : this.state.consoles.length > MAX_COLUMNS ? 38 : 44;
+    if (!this.divider.isMoved) this.divider.resize(share);
     setText(byId("clock"), seconds(past ?? now));
     setText(byId("summary"), summary);
     byId("summary").title = summary;

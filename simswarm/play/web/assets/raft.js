@@ -1,0 +1,87 @@
+// The Raft layer: the managers' logs and votes, and their messages (data from raft_history.py).
+
+const SHOWN_MS = 450; // the real time for which a message is shown before the next one on its link
+const STILL_MS = 1100; // older messages are not in a still picture; heartbeats are a second apart
+
+class RaftLayer {
+  constructor() {
+    this.selected = null; // the entry that the caption explains, with its node
+    this.shown = new Map(); // by link, the message that is being shown, and since when
+  }
+
+  card({ name }, { update, redraw }) {
+    const member = update.raft.members[name];
+    if (!member) return null;
+    const { term, vote, commit, entries, overwritten } = member;
+    const button = (entry, kind, ...content) => {
+      const isSelected = this.selected?.name === name && isSameEntry(this.selected, entry);
+      const onclick = () => {
+        this.selected = isSelected ? null : { name, ...entry };
+        redraw();
+      };
+      return html("button", { class: kind, "data-key": entry.index, "aria-pressed": isSelected, onclick }, content);
+    };
+    return [
+      html("p", "vote", vote ? ["voted for ", html("b", {}, vote === name ? "itself" : vote)] : "no vote", ` in term ${term}`),
+      html("div", { class: "log", role: "group", "aria-label": `log of ${name}` }, entries.map((entry) => {
+        const title = `${entryTitle(entry.index, entry.term, commit)}: ${entry.text}`;
+        return fill(button(entry, "entry"), { title, "aria-label": title }, entryBox(entry.index, entry.term, commit));
+      })),
+      html("p", "commit", "commit index ", html("b", {}, `${commit}`)),
+      overwritten.length > 0 && html("p", "overwritten alarm", "overwritten:",
+        overwritten.map((entry) => [" ", button(entry, "link", `${entry.index} of term ${entry.term}`)])),
+    ];
+  }
+
+  caption({ update: { raft }, nodes }) {
+    const members = Object.entries(raft.members);
+    if (!members.length) {
+      return html("p", "muted", nodes.some((node) => node.role) ? "The logs of this time are no longer kept." : "Only managers have a Raft log.");
+    }
+    const entry = this.selected;
+    if (!entry) {
+      const sample = (commit) => html("span", { class: "log", "aria-hidden": true }, entryBox(1, 1, commit)[0]);
+      return html("p", { class: "muted", role: "status" }, "A box is a log entry with its term, above its index: ",
+        sample(1), " committed, ", sample(0), " not known to be committed. Select one to read it. ✕ A message doesn't arrive.");
+    }
+    const { commit, overwritten = [] } = raft.members[entry.name] ?? {};
+    const isHeld = raft.members[entry.name]?.entries.some((other) => isSameEntry(other, entry));
+    const title = isHeld ? entryTitle(entry.index, entry.term, commit)
+      : `entry ${entry.index}, term ${entry.term}${overwritten.some((other) => isSameEntry(other, entry)) ? ", overwritten" : ""}`;
+    return html("p", { role: "status" }, `On ${entry.name}, ${title}: `, html("b", {}, entry.text));
+  }
+
+  /**
+   * Return one message per link. A still picture has the newest. While the clock runs, the messages
+   * of a link take turns: a whole election lasts only milliseconds, and would never be seen.
+   */
+  arrows({ update, isLive }) {
+    const isStill = !isLive || !update.speed;
+    if (update.generation !== this.generation) this.shown.clear();
+    this.generation = update.generation;
+    const links = groupBy(update.raft.messages, ({ source, target }) => [source, target].sort().join(" "));
+    return [...links].flatMap(([link, messages]) => {
+      const message = isStill ? messages.at(-1) : this.takeTurn(link, messages);
+      if (isStill && isLive) this.shown.set(link, { message, since: 0 }); // the turns continue from here
+      if (isStill && message.age > STILL_MS) return [];
+      const { number: key, source: from, target: to, label, kind, fate } = message;
+      return { key, from, to, label, kind: `${kind} ${fate === "travelling" ? fate : ""}`, isLost: fate === "lost" };
+    });
+  }
+
+  countTracks({ update }) {
+    return clamp(Object.keys(update.raft.members).length - 1, 0, MAX_COLUMNS - 1);
+  }
+
+  takeTurn(link, messages) {
+    const current = this.shown.get(link) ?? { message: { number: 0 }, since: -Infinity };
+    const next = messages.find(({ number }) => number > current.message.number);
+    if (next && performance.now() - current.since >= SHOWN_MS) this.shown.set(link, { message: next, since: performance.now() });
+    const { message } = this.shown.get(link);
+    return messages.find(({ number }) => number === message.number) ?? message; // its fate may have changed
+  }
+}
+
+const isSameEntry = (a, b) => a.index === b.index && a.term === b.term;
+
+LAYERS.raft = new RaftLayer();
