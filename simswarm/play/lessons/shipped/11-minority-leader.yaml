@@ -9,7 +9,7 @@ setup:
 steps:
   - text: >-
       This swarm has three managers, and `node1` is the leader. Scale `web` to one replica, and
-      watch the managers' logs in the browser.
+      watch the managers' logs in the browser. Each box is an entry; select one to read it.
     node: node1
     command: docker service scale web=1
     layer: raft
@@ -35,8 +35,8 @@ steps:
       cluster: raft.members_reachable < 3
     explanation: >-
       `node1` appended the entry to its log, but its messages didn't arrive. One copy out of three
-      is not a majority, so the entry was not committed, and no task was created. Your command
-      waited until `node1` noticed that it had lost its followers, and stepped down.
+      is not a majority, so the entry is not committed (its box is dashed), and no task was created.
+      Your command waited until `node1` noticed that it had lost its followers, and stepped down.
 
   - text: >-
       Give `node2` and `node3` 15 seconds to elect a leader, and ask them about `web`. If there is
@@ -49,8 +49,9 @@ steps:
       output: web .*/1\b
       cluster: raft.members_reachable == 2 && raft.leader != 'node1'
     explanation: >-
-      The majority has never seen your entry. Its leader has a higher term, and has committed an
-      entry of its own at the same index. The logs now disagree.
+      The majority has never seen your entry. Its leader has committed an entry of a later term at
+      the same index, so the logs now disagree. Meanwhile, `node1` raises its own term with each
+      election that it starts in vain.
 
   - text: >-
       Heal the network, wait 30 seconds, and ask `node1`. If it has no leader yet, ask again.
@@ -64,9 +65,10 @@ steps:
       output: web .*/1\b
       cluster: raft.members_reachable == 3
     explanation: >-
-      `node1` can't win an election, because its log ends in an older term than the others. As a
-      follower, it has replaced your entry with the leader's. No log contains the five replicas
-      anymore.
+      The raised term of `node1` can force a new election. But `node1` can't win it, because its
+      last entry has an older term than those of the others. As a follower, it has replaced your
+      entry with the leader's, so no log contains the five replicas anymore. Its card lists the
+      entry as overwritten.
 
   - text: Your command has failed, and Swarm doesn't retry it. Run it again.
     node: node1

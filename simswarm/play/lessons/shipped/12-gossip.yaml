@@ -9,8 +9,8 @@ setup:
   - docker service create --name web --replicas 4 --publish 8080:80 nginx
 steps:
   - text: >-
-      Once per second, each node pings one of the others. Break only the link between `node2` and
-      `node3`, for 10 seconds. Predict: will they consider each other dead?
+      Once per second, each node probes one of the others with a ping. Break only the link between
+      `node2` and `node3`, for 10 seconds. Predict: will they consider each other dead?
     node: node1
     command: "sim event '{link: {from: node2, to: node3, loss: 100%}, for: 10s}'; sleep 10"
     layer: gossip
@@ -22,8 +22,8 @@ steps:
       asks others to ping for it, and their links work.
 
   - text: >-
-      Freeze `node4` for 4 seconds, as an overload might, and watch the other nodes in the browser.
-      Predict: will they declare it dead?
+      Freeze `node4` for 4 seconds, as an overload might, and watch the cards in the browser.
+      Predict: will the others declare it dead?
     node: node1
     command: "sim event '{pause: node4, for: 4s}'; sleep 5"
     layer: gossip
@@ -54,8 +54,8 @@ steps:
       ran: docker node (ls|list)
       output: node4 +Down
     explanation: >-
-      `Down` doesn't come from gossip. The manager waits for each node's heartbeats, and gives up 10
-      to 16 s after a crash. Only then does it replace the node's tasks.
+      `Down` doesn't come from gossip. The manager waits for each node's heartbeats, and gives up
+      about 15 s after the last one. Only then does it replace the node's tasks.
 
   - text: Start `node4` again, and watch it return.
     node: node1
@@ -78,7 +78,6 @@ steps:
   - text: "`node1` ran a task of `web`. Predict: will one of four requests go to it, and fail?"
     node: node2
     command: for i in 1 2 3 4; do curl -s node2:8080; done
-    layer: requests
     done_when:
       ran: curl .*:8080\b
       output: Hello from web
