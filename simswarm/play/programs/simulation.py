@@ -38,7 +38,8 @@ USAGES = {
     "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
 }
 """The arguments and the summary of each subcommand."""
-_STEP_LIMIT: Duration = 60 * SECOND
+_STEP_LIMIT: Duration = 30 * SECOND
+"""The longest step; it is longer than an election timeout."""
 _STEP_RECORDS = ("event", "engine.container", "gossip.member")
 """The kinds of trace records that end a step, in addition to what happens in Raft."""
 _FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")

@@ -90,7 +90,8 @@ class PlaygroundPage {
     const { past, summary } = this.cluster;
     this.connection.lookAt(past);
     // Two rows of cards need more room, and so do the logs and messages of Raft.
-    const share = this.cluster.layers.name === "raft" ? 31 : this.state.consoles.length > MAX_COLUMNS ? 38 : 44;
+    const nodes = this.state.consoles.length;
+    const share = this.cluster.layers.name === "raft" ? (nodes > 4 ? 29 : 36) : nodes > MAX_COLUMNS ? 38 : 44;
     if (!this.divider.isMoved) this.divider.resize(share);
     setText(byId("clock"), seconds(past ?? now));
     setText(byId("summary"), summary);

@@ -70,7 +70,7 @@ class RaftLayer {
   }
 
   countTracks({ update }) {
-    return clamp(Object.keys(update.raft.members).length - 1, 0, MAX_COLUMNS - 1);
+    return clamp(Object.keys(update.raft.members).length, 0, MAX_COLUMNS - 1);
   }
 
   takeTurn(link, messages) {
