@@ -31,10 +31,7 @@ PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
 EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py|sh))\n.*?)^```", re.MULTILINE | re.DOTALL)
-JOIN_FIFTH_NODE = (
-    "ssh node5 docker swarm join --token $(docker swarm join-token -q worker) node1:2377"
-)
-SECOND_SERVICE = "docker service create --name cache --mode global redis"
+MAX_STEPS = 30  # from the crash of the leader to the first vote
 
 
 def write_examples(page: Path, folder: Path) -> None:
@@ -62,20 +59,24 @@ def screenshot(page: Path, browser: str, part: str = "") -> bytes:
 
 
 def screenshot_playground(browser: str) -> bytes:
-    """Return a PNG of the playground in a lesson. The paused clock makes it reproducible."""
-    failover = load_lesson("failover")
-    setup = (*failover.setup, JOIN_FIFTH_NODE, SECOND_SERVICE)
-    lesson = failover.model_copy(update={"nodes": (*failover.nodes, "node5"), "setup": setup})
+    """Return a PNG of an election in the playground. The paused clock makes it reproducible."""
+    lesson = load_lesson("failover")
     with served_page(lessons=[lesson]) as server, sync_playwright() as playwright:
         server.call("lesson", position=0)
         server.run("sim speed 0; clear")  # A paused clock makes the steps run without waiting.
-        for step in lesson.steps[:3]:
+        commands = [step.command for step in lesson.steps]
+        for step in lesson.steps[: commands.index("sim crash node1") + 1]:
             server.run(step.command, step.node)
+        for _ in range(MAX_STEPS):
+            server.run("sim step", "node3")
+            if any("granted" in sent["label"] for sent in server.call("poll")["raft"]["messages"]):
+                break
         chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
         tab = chromium.new_page(viewport={"width": 1366, "height": 768})
         tab.set_default_timeout(120_000)
         tab.goto(server.url)
-        tab.wait_for_selector(".node.off .task.abandoned")
+        tab.click("#layers [value=raft]")
+        tab.wait_for_selector(".message.vote")
         return tab.screenshot(animations="disabled")
 
 
