@@ -41,6 +41,7 @@ CLICKS = {
     "click a line of the story": (".story li:nth-child(9) button", ".looking-back", ""),
     "click Raft": ("#layers [value=raft]", ".entry", ""),
     "click a log entry": (".entry:last-child", ".layer-caption", "On node1"),
+    "click it again": (".entry[aria-pressed=true]", ".layer-caption", "Select one"),
     "click Back to live": ("#live", "body:not(.looking-back)", ""),
 }
 """The element to click, the element that shows the result, and a part of the result's text."""
