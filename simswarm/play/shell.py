@@ -212,7 +212,7 @@ class Shell:
         if is_visible:
             self.set_command(name, self._commands[name])
         else:
-            self._bash.remove_builtin(name)
+            self._bash.remove_builtin(name)  # type: ignore[attr-defined]  # missing in its stubs
 
     async def run_command(self, name: str, call: ShellCall) -> int:
         """Run a custom command, in such a way that `cancel` stops it."""
