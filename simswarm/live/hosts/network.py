@@ -115,7 +115,7 @@ class NetworkWatch:
         """Record the remote machines on which every host keeps a request waiting."""
         for machine in self._plan.machines:
             requests = [self._requests.get(name) for name in self._plan.list_hosts_on(machine)]
-            waiting = [now if not one or one.response.done() else one.at for one in requests]
+            waiting = [now if not sent or sent.response.done() else sent.at for sent in requests]
             start, end = self._pauses.get(machine, (0, 0))
             if now - max(waiting, default=now) > PERIOD and not machine.url.startswith("unix://"):
                 self._pauses[machine] = max(waiting), now
