@@ -177,3 +177,8 @@ def test_saving_creates_only_a_new_file_in_the_current_directory(name, tmp_path)
     assert run_script(f"sim save {name}\n").last.status == 1
     assert sorted(path.name for path in tmp_path.iterdir()) == ["link", "old"]
     assert (tmp_path / "old").read_text() == "precious"
+
+
+def test_a_step_names_the_event_at_which_it_pauses():
+    transcript = run_script(SWARM + "sleep 5\nsim crash node3\nsim step\n")
+    assert transcript.commands[-1].output.endswith(" sees node3 as suspect\n")

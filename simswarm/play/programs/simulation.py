@@ -20,6 +20,7 @@ from simswarm.serve.endpoints.simulation_control import (
 )
 from simswarm.serve.session import MANUAL, MAX, parse_speed
 from simswarm.swarm.base.time import SECOND, Duration, Instant, parse_duration
+from simswarm.swarm.base.trace import TraceRecord
 
 USAGES = {
     "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
@@ -40,8 +41,6 @@ USAGES = {
 """The arguments and the summary of each subcommand."""
 _STEP_LIMIT: Duration = 30 * SECOND
 """The longest step; it is longer than an election timeout."""
-_STEP_RECORDS = ("event", "engine.container", "gossip.member")
-"""The kinds of trace records that end a step, in addition to what happens in Raft."""
 _FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")
 
 
@@ -153,11 +152,24 @@ async def _step(invocation: Invocation) -> None:
         first_record = len(world.trace)
         due = int(min(world.env.next_due() - world.origin, end))
         await session.advance(max(due - session.now, 1))
-        records = world.trace[first_record:]
-        if raft.event_count > count or any(record.kind in _STEP_RECORDS for record in records):
-            await invocation.print(f"paused at {session.now / SECOND:.4f} s")
+        events = ["a Raft message, vote or commit"] if raft.event_count > count else []
+        events += filter(None, map(_describe_step_record, world.trace[first_record:]))
+        if events:
+            await invocation.print(f"paused at {session.now / SECOND:.4f} s: {events[0]}")
             return
     await invocation.print(f"nothing but heartbeats until {_format_time(session.now)}")
+
+
+def _describe_step_record(record: TraceRecord) -> str | None:
+    """Describe a trace record that ends a step, or return None for any other."""
+    match record.kind:
+        case "event":
+            return str(record.get("text"))
+        case "engine.container":
+            return f"container of {record.get('service')} on {record.node}: {record.get('action')}"
+        case "gossip.member":
+            return f"gossip: {record.node} sees {record.get('subject')} as {record.get('to')}"
+    return None
 
 
 def _parse_time(text: str) -> Duration:

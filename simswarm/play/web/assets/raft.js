@@ -41,8 +41,8 @@ class RaftLayer {
     const entry = this.selected;
     if (!entry) {
       const sample = (commit) => html("span", { class: "log", "aria-hidden": true }, entryBox(1, 1, commit)[0]);
-      return html("p", { class: "muted", role: "status" }, "A box is a log entry with its term, above its index: ",
-        sample(1), " committed, ", sample(0), " not known to be committed. Select one to read it. ✕ A message doesn't arrive.");
+      return html("p", { class: "muted", role: "status" }, "A box is a log entry, colored by its term, above its index. Solid ",
+        sample(1), " is committed, dashed ", sample(0), " isn't known to be. Select one to read it. ✕ A message doesn't arrive.");
     }
     const { commit, overwritten = [] } = raft.members[entry.name] ?? {};
     const isHeld = raft.members[entry.name]?.entries.some((other) => isSameEntry(other, entry));
@@ -55,7 +55,7 @@ class RaftLayer {
    * Return one message per link. A still picture has the newest. While the clock runs, the messages
    * of a link take turns: a whole election lasts only milliseconds, and would never be seen.
    */
-  arrows({ update, isLive }) {
+  arrows({ update, isLive, nodes }) {
     const isStill = !isLive || !update.speed;
     if (update.generation !== this.generation) this.shown.clear();
     this.generation = update.generation;
@@ -65,6 +65,7 @@ class RaftLayer {
       if (isStill && isLive) this.shown.set(link, { message, since: 0 }); // the turns continue from here
       if (isStill && message.age > STILL_MS) return [];
       const { number: key, source: from, target: to, label, kind, fate } = message;
+      if (kind === "heartbeat" && nodes.find(({ name }) => name === from)?.role !== "leader") return []; // it has stepped down
       return { key, from, to, label, kind: `${kind} ${fate === "travelling" ? fate : ""}`, isLost: fate === "lost" };
     });
   }
