@@ -90,8 +90,8 @@ class RaftHistory:
     """An observer of the Raft members of a world, and of the messages between them."""
 
     def __init__(self) -> None:
-        self.event_count = 0
-        """The number of changes of a member or of a message's fate so far, except heartbeats."""
+        self.last_event: Message | tuple[str, MemberState | None] | None = None
+        """The latest message other than a heartbeat, or the latest change of a node's state."""
         self._states: dict[str, deque[tuple[Instant, MemberState | None]]] = defaultdict(
             lambda: deque(maxlen=HISTORY_LIMIT)
         )
@@ -151,7 +151,7 @@ class RaftHistory:
         previous = states[-1][1] if states else None
         state = None if manager is None else self._read_state(manager.replica, previous)
         states.append((self._world.env.now, state))
-        self.event_count += 1
+        self.last_event = host.name, state
 
     def _read_state(self, replica: Replica, previous: MemberState | None) -> MemberState:
         member, log = replica.consensus.raw.raft, replica.consensus.raw.raft.log
@@ -198,7 +198,8 @@ class RaftHistory:
         else:
             return
         self._messages.append((self._world.env.now, message))
-        self.event_count += message.kind != "heartbeat"
+        if message.kind != "heartbeat":
+            self.last_event = message
 
 
 def _drop_oldest(items: dict[KeyT, ValueT]) -> None:

@@ -182,3 +182,11 @@ def test_saving_creates_only_a_new_file_in_the_current_directory(name, tmp_path)
 def test_a_step_names_the_event_at_which_it_pauses():
     transcript = run_script(SWARM + "sleep 5\nsim crash node3\nsim step\n")
     assert transcript.commands[-1].output.endswith(" sees node3 as suspect\n")
+
+
+@pytest.mark.slow
+def test_steps_follow_an_election_vote_by_vote():
+    script = "docker node promote node2 node3\nsleep 5\nsim crash leader\n"
+    transcript = run_script(SWARM + script + "for i in $(seq 12); do sim step; done\n")
+    steps = transcript.commands[-1].output
+    assert steps.index("vote for me in term 2?") < steps.index("vote granted, term 2")

@@ -10,6 +10,7 @@ from simswarm.files.problems import did_you_mean
 from simswarm.files.yamltext import Document, is_too_large
 from simswarm.play.limits import check_limits
 from simswarm.play.program import CommandError, Invocation
+from simswarm.play.raft_history import MemberState, Message, RaftHistory
 from simswarm.report.task_path import explain_task_path
 from simswarm.serve.endpoints.simulation_control import (
     CONVERGENCE_TIMEOUT,
@@ -147,17 +148,27 @@ async def _step(invocation: Invocation) -> None:
     """Pause the clock, and run until something other than a heartbeat happens."""
     session, raft = invocation.playground.session, invocation.playground.raft
     session.set_speed(MANUAL)
-    world, count, end = session.world, raft.event_count, session.now + _STEP_LIMIT
+    world, earlier, end = session.world, raft.last_event, session.now + _STEP_LIMIT
     while session.now < end:
         first_record = len(world.trace)
         due = int(min(world.env.next_due() - world.origin, end))
         await session.advance(max(due - session.now, 1))
-        events = ["a Raft message, vote or commit"] if raft.event_count > count else []
+        events = [_describe_raft_event(raft)] if raft.last_event is not earlier else []
         events += filter(None, map(_describe_step_record, world.trace[first_record:]))
         if events:
             await invocation.print(f"paused at {session.now / SECOND:.4f} s: {events[0]}")
             return
     await invocation.print(f"nothing but heartbeats until {_format_time(session.now)}")
+
+
+def _describe_raft_event(raft: RaftHistory) -> str:
+    match raft.last_event:
+        case Message(source=source, target=target, label=label, fate=fate):
+            return f"{source} to {target}: {label} ({fate})"
+        case name, MemberState(term=term, vote=vote, commit=commit):
+            voted = f"voted for {vote}" if vote else "no vote"
+            return f"{name}: term {term}, {voted}, commit index {commit}"
+    return "a manager leaves the Raft group"
 
 
 def _describe_step_record(record: TraceRecord) -> str | None:
