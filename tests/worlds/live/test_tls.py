@@ -82,8 +82,9 @@ def test_tls_rejects_peers_of_another_swarm(run: Any, tmp_path: Path, who: str, 
                 long_ago = NOW - 91 * 24 * HOUR
                 chain = issue(root, create_csr(key), subject, long_ago, new_serial(CHANCE))
             say = encode_frame(hello("w1", Channel.CONTROL, chain)) + encode_frame(b"let me in")
-            said = await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
-            assert why in said
+            # A client that writes may fail on the closed connection before it reads the alert.
+            assert why in await s_client(tmp_path, a.transport.endpoints["a"], chain, key, b"")
+            await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
             assert a.log == []
 
     run(script())
