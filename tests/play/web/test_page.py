@@ -391,10 +391,11 @@ def test_text_that_is_typed_after_a_click_goes_to_the_prompt(tab, server):
 @slow
 def test_a_command_returns_the_view_to_the_present(tab, server):
     server.run("sleep 5")
+    tab.set_viewport_size({"width": 1024, "height": 768})
     tab.goto(server.url)
     for act in (lambda: enter(tab, "echo"), button(tab, "10×").click):
         tab.get_by_role("slider").press("ArrowLeft")
-        expect(button(tab, "Back to live")).to_be_visible()
+        expect(button(tab, "Back to live")).to_be_in_viewport(ratio=0.95)
         act()
         expect(button(tab, "Back to live")).to_be_hidden()
 
