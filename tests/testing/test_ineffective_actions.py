@@ -108,7 +108,8 @@ class Machine(SwarmMachine):
         self.do(partition=[["m1"]])
 
 TestMachine = Machine.TestCase
-TestMachine.settings = settings(SETTINGS, max_examples=3, stateful_step_count=3, database=None)
+# A random example sometimes ends before its first rule.
+TestMachine.settings = settings(SETTINGS, max_examples=3, stateful_step_count=3, derandomize=True)
 """
 
 
