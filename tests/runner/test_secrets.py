@@ -56,10 +56,14 @@ def test_a_secret_is_only_on_the_nodes_of_its_tasks_and_is_removed_with_them(fil
     assert run.verdict == "pass"
     came = run.trace.records("secret.delivered")
     went = run.trace.records("secret.removed")
-    assert sorted(one.node for one in came) == sorted(one.node for one in went) == ["w1", "w2"]
-    assert {one.get("service") for one in came} == {"db"}
-    assert {one.get("sha256") for one in came} == {fingerprint(PAYLOAD.encode())}
-    assert min(one.t_ns for one in went) > 60e9
+    assert (
+        sorted(record.node for record in came)
+        == sorted(record.node for record in went)
+        == ["w1", "w2"]
+    )
+    assert {record.get("service") for record in came} == {"db"}
+    assert {record.get("sha256") for record in came} == {fingerprint(PAYLOAD.encode())}
+    assert min(record.t_ns for record in went) > 60e9
     assert len(run.trace.records("config.delivered")) == 2
 
 

@@ -414,8 +414,8 @@ events: [{at: 20s, for: 10s, link: {from: m1, to: w1, loss: 100%, only: overlay}
 until: 45s
 """)
     failed = done.trace.records("request.failed")
-    next_sent = max(one.t - one.get("duration") for one in failed) + 0.5
-    line = [one for one in Story().tell(done.trace) if "succeed again" in one.text][-1]
+    next_sent = max(record.t - record.get("duration") for record in failed) + 0.5
+    line = [told for told in Story().tell(done.trace) if "succeed again" in told.text][-1]
     assert next_sent < line.t / SECOND < next_sent + 0.02
 
 

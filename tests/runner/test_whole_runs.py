@@ -107,7 +107,7 @@ def test_a_fork_is_the_same_run_up_to_its_event():
     scenario = load_scenario(SHIPPED["leader-crash"])
     run = simswarm.run(scenario)
     other = simswarm.run(fork_scenario(scenario, 25 * SECOND, ["crash: w2"]))
-    before = [[r.line() for r in one.trace if r.t_ns < 25 * SECOND] for one in (run, other)]
+    before = [[r.line() for r in done.trace if r.t_ns < 25 * SECOND] for done in (run, other)]
     assert before[0] == before[1]
     assert other.result["marks"]["fork"] == 25.0
     assert not other.result["nodes"]["w2"]["up"]
