@@ -115,7 +115,8 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
         server.create(f"job{number}", "sh", "-c", "echo hi; sleep 20; exit 1")
         server.advance("4s")
         server.send("GET", f"/services/job{number}/logs?stdout=1")
-        server.inject(pause="random(workers)", **{"for": "2s"})
+        # A pause fails if it overlaps another one on its node, but faults of links may overlap.
+        server.inject(link={"from": "random(workers)", "latency": "5ms"}, **{"for": "2s"})
 
     with served("--record", file, speed=speed) as server:
         with ThreadPoolExecutor(8) as pool:
