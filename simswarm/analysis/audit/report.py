@@ -205,7 +205,9 @@ class Report:
         return {
             "text": fix.description,
             "override": _build_stack_file(origin.select(changes.override), origin.version),
-            "by_hand": _build_stack_file(origin.select(changes.by_hand), changes.version)
+            "by_hand": _build_stack_file(
+                origin.select(changes.by_hand), changes.version or origin.version
+            )
             if changes.by_hand
             else None,
             "labels": [pin.label for pin in changes.pins],

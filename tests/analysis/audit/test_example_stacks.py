@@ -37,6 +37,7 @@ EXPECTED = {
     "replica-set.yml": Expected(0),
     "runs-once.yml": Expected(3, (), ("condition",)),
     "two-servers.yml": Expected(1, ("two-writers",)),
+    "version-3.yml": Expected(1, ("broken-release",)),
 }
 
 

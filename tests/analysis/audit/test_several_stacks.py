@@ -94,7 +94,7 @@ def test_keys_are_located_and_changed_in_the_stack_of_their_service():
     place = audit_input.locate_key("forum_db")
     assert place.file == str(Path("forum/stack.yml"))
     assert Path(place.file).read_text().splitlines()[place.line - 1].lstrip().startswith("db:")
-    changed = audit_input.with_override({"forum_db": {"deploy": {"replicas": 2}}}, {}, None)
+    changed = audit_input.with_override({"forum_db": {"deploy": {"replicas": 2}}}, {})
     profiles = build_profiles(changed.without_services(["forum_web"]))
     assert {name: profile.tasks for name, profile in profiles.items()} == {
         "wiki_db": 1,
@@ -224,9 +224,9 @@ def test_an_old_version_restricts_only_the_fixes_of_its_own_stack():
     audit_input = read(old=stack({"web": WEB}, version="3.3"), new=stack({"web": WEB}))
     proposal = Proposal("", {("deploy", "update_config", "order"): "start-first"})
     chosen = [("old_web", proposal), ("new_web", proposal)]
-    changes = combine_proposals(chosen, audit_input.version, audit_input.origins)
+    changes = combine_proposals(chosen, audit_input.origins)
     assert (list(changes.by_hand), list(changes.override)) == (["old_web"], ["new_web"])
-    changed = audit_input.with_override(changes.complete, {}, changes.version)
+    changed = audit_input.with_version(changes.version).with_override(changes.complete, {})
     assert [content.get("version") for content in changed.stacks.values()] == ["3.4", None]
 
 

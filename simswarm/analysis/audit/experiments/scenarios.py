@@ -134,7 +134,7 @@ def build_scenario(setup: Setup, experiment: Experiment) -> Json:
     if isinstance(experiment, Patch) and experiment.restarted:
         policy = {"deploy": {"restart_policy": {"condition": "any"}}}
         services = dict.fromkeys(experiment.restarted, policy)
-        audit_input = audit_input.with_override(services, {}, audit_input.version)
+        audit_input = audit_input.with_override(services, {})
     data = audit_input.scenario_data
     images, route = _build_images(setup, experiment), None
     if isinstance(experiment, Release) and has_requests(setup, experiment):

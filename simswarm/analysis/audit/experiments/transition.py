@@ -216,7 +216,7 @@ def _keep_services(audit_input: AuditInput, names: Collection[str]) -> AuditInpu
     others = [spec.name for spec in audit_input.scenario.services if spec.name not in names]
     kept = audit_input.without_services(others)
     if reduced := build_downsizing_overrides(kept):
-        return kept.with_override(reduced, {}, kept.version)
+        return kept.with_override(reduced, {})
     return kept
 
 
@@ -271,7 +271,7 @@ def _place_on_known_nodes(old: AuditInput, profiles: Collection[Profile]) -> Aud
         if len(nodes) == 1 and nodes <= set(profile.nodes):
             constraints = [f"node.hostname == {hostnames[nodes.pop()]}"]
             overrides[profile.name] = {"deploy": {"placement": {"constraints": constraints}}}
-    return old.with_override(overrides, {}, old.version) if overrides else old
+    return old.with_override(overrides, {}) if overrides else old
 
 
 def _place_on_pinned_nodes(old: AuditInput, pinned: Collection[Change]) -> AuditInput:
@@ -280,7 +280,7 @@ def _place_on_pinned_nodes(old: AuditInput, pinned: Collection[Change]) -> Audit
         change.before.name: {"deploy": {"placement": {"constraints": change.added_constraints}}}
         for change in pinned
     }
-    return old.with_override(overrides, {}, old.version) if overrides else old
+    return old.with_override(overrides, {}) if overrides else old
 
 
 def _describe_pins(pinned: Collection[Change], new: AuditInput) -> Iterator[str]:

@@ -8,11 +8,11 @@ from itertools import product
 from typing import Any
 
 from simswarm.analysis.audit.fixes.proposal import HEALTH_TEST_KEY, Pin, Proposal
-from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
+from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, is_older_format
 from simswarm.runner.results.result import Json
 
-_INTRODUCED_IN = {"order": 4, "start_period": 4, "preferences": 3}
-"""The minor version of the Compose 3.x format that introduced each key."""
+_INTRODUCED_IN = {"order": "3.4", "start_period": "3.4", "preferences": "3.3"}
+"""The Compose file version that introduced each key."""
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ class Changes:
     by_hand: Mapping[str, Json]
     """The keys that the user must add to the stack file manually, by service."""
     version: str | None
-    """The Compose `version` that the stack needs to support all changes."""
+    """The Compose `version` to which a stack must be raised, or None if none is too old."""
     pins: tuple[Pin, ...]
 
     @property
@@ -39,26 +39,22 @@ class Changes:
 
 
 def combine_proposals(
-    chosen: Iterable[tuple[str, Proposal]],
-    version: str | None,
-    origins: Sequence[StackOrigin] = (),
+    chosen: Iterable[tuple[str, Proposal]], origins: Sequence[StackOrigin]
 ) -> Changes:
-    """Combine (service, proposal) pairs into changes for a stack of this Compose `version`.
-
-    For several stacks, `version` is the oldest one, and `origins` have the version of each.
-    """
+    """Combine (service, proposal) pairs into changes that the format of each stack allows."""
     override: Json = {}
     by_hand: Json = {}
-    needed = 0
+    needed: str | None = None
     pins: dict[Pin, None] = {}
     for service, proposal in chosen:
-        minor = parse_minor_version(find_origin(origins, service).version if origins else version)
+        loaded_version = find_origin(origins, service).loaded_version
         for path, value in proposal.keys.items():
-            since = _INTRODUCED_IN.get(path[-1], 0)
-            if since > minor:
-                needed = max(needed, since)
+            since = _INTRODUCED_IN.get(path[-1])
+            is_too_old = is_older_format(loaded_version, since)
+            if is_too_old and is_older_format(needed or loaded_version, since):
+                needed = since
             nested = _build_nested_dict((service, *path), value)
-            if since > minor or (path[0] == "healthcheck" and HEALTH_TEST_KEY in proposal.keys):
+            if is_too_old or (path[0] == "healthcheck" and HEALTH_TEST_KEY in proposal.keys):
                 by_hand = deep_merge(by_hand, nested)
             else:
                 override = deep_merge(override, nested)
@@ -66,7 +62,7 @@ def combine_proposals(
             pins[proposal.pin] = None
             for reader, (path, value) in product(proposal.pin.readers, proposal.pin.keys.items()):
                 override = deep_merge(override, _build_nested_dict((reader, *path), value))
-    return Changes(override, by_hand, f"3.{needed}" if needed else version, tuple(pins))
+    return Changes(override, by_hand, needed, tuple(pins))
 
 
 def _build_nested_dict(path: Sequence[str], value: Any) -> Json:

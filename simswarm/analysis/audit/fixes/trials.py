@@ -14,7 +14,7 @@ from simswarm.analysis.audit.experiments.weakness import compute_downtime
 from simswarm.analysis.audit.fixes.changes import Changes, combine_proposals
 from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.fixes.safety import UNSAFE
-from simswarm.analysis.audit.inputs.origin import find_origin
+from simswarm.analysis.audit.inputs.origin import StackOrigin
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.rounds import ExperimentRunner
 
@@ -77,7 +77,6 @@ def try_proposals(
             advice[key] = f"{chosen.pop(key).description}; {UNSAFE}"
         changes = combine_proposals(
             ((key[1] or "", proposal) for key, proposal in chosen.items()),
-            audit_input.version,
             audit_input.origins,
         )
         if not chosen:
@@ -101,7 +100,7 @@ def try_proposals(
         reported = [
             before[key].experiment
             for key, proposal in chosen.items()
-            if _is_partly_manual(key, proposal, audit_input.version)
+            if _is_partly_manual(key, proposal, audit_input.origins)
         ]
         override_trial = _run_override_trial(runner, setup, changes, reported)
     fixes = {
@@ -130,7 +129,7 @@ def _run_trial(
     labels: Mapping[str, str],
     version: str | None,
 ) -> StackResults:
-    changed = build_setup(setup.audit_input.with_override(keys, labels, version))
+    changed = build_setup(setup.audit_input.with_version(version).with_override(keys, labels))
     return runner.run_all(StackResults(changed), "testing the fixes")
 
 
@@ -147,12 +146,12 @@ def _run_override_trial(
     runner: ExperimentRunner, setup: Setup, changes: Changes, experiments: Sequence[Experiment]
 ) -> StackResults:
     """Repeat experiments with only the override file applied, without the manual edits."""
-    keys, labels, version = changes.override, changes.labels, setup.audit_input.version
+    keys, labels = changes.override, changes.labels
     releases = [experiment for experiment in experiments if isinstance(experiment, Release)]
     if len(releases) < len(experiments):
         # Which node failure is the worst depends on the placement, so all must be repeated.
-        return _run_trial(runner, setup, keys, labels, version)
-    changed = build_setup(setup.audit_input.with_override(keys, labels, version))
+        return _run_trial(runner, setup, keys, labels, None)
+    changed = build_setup(setup.audit_input.with_override(keys, labels))
     trial = StackResults(changed)
     if releases and runner.observe_baseline(trial):
         running = trial.setup.profiles
@@ -225,9 +224,9 @@ def _find_inconclusive_reason(
     )
 
 
-def _is_partly_manual(key: Key, proposal: Proposal, version: str | None) -> bool:
+def _is_partly_manual(key: Key, proposal: Proposal, origins: Sequence[StackOrigin]) -> bool:
     """Return True if a proposal has both keys for the override file and edits to make by hand."""
-    changes = combine_proposals([(key[1] or "", proposal)], version)
+    changes = combine_proposals([(key[1] or "", proposal)], origins)
     return bool(changes.by_hand and changes.override)
 
 
@@ -269,8 +268,7 @@ def _build_tested_fix(
     `trial` is the result with all changes applied; `override_trial` is the result with only the
     override file, without the manual edits.
     """
-    origin = find_origin(original.setup.audit_input.origins, key[1])
-    own_changes = combine_proposals([(key[1] or "", proposal)], origin.version)
+    own_changes = combine_proposals([(key[1] or "", proposal)], original.setup.audit_input.origins)
     side_effects = _find_fix_side_effects(original, trial)
     effects = [effect for effect in side_effects if effect.service == key[1]]
     costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]

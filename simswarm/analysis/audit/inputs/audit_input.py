@@ -15,7 +15,7 @@ from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDeclarations
 from simswarm.analysis.audit.inputs.missing_input import MissingInput
-from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, parse_minor_version
+from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, is_older_format
 from simswarm.analysis.audit.inputs.service_references import remove_service_references
 from simswarm.analysis.audit.inputs.stack_names import NameChange
 from simswarm.files.problems import Place
@@ -156,11 +156,6 @@ class AuditInput:
         )
         return frozenset((*named, *in_racks))
 
-    @property
-    def version(self) -> str | None:
-        """The oldest `version` of the stacks."""
-        return min((origin.version for origin in self.origins), key=parse_minor_version)
-
     def locate_key(self, service: str | None, *keys: str) -> Place:
         """Return the source location of a service's key, or of the service if the key is absent."""
         return find_origin(self.origins, service).locate_key(service, *keys)
@@ -177,15 +172,23 @@ class AuditInput:
         data = remove_service_references(self.data, services, Services(self.scenario))
         return replace(self, data=data, stacks=stacks)
 
-    def with_override(
-        self, services: Mapping[str, Json], labels: Mapping[str, str], version: str | None
-    ) -> AuditInput:
+    def with_version(self, needed: str | None) -> AuditInput:
+        """Return a copy in which each stack with an older format has the `version` `needed`."""
+        if needed is None:
+            return self
+        stacks = deepcopy(dict(self.stacks))
+        for stack in self.scenario.stack:
+            if is_older_format(stack.config.version, needed):
+                for _, file in list_stack_files({stack.name: stacks[stack.name]}):
+                    file["version"] = needed
+        return replace(self, stacks=stacks)
+
+    def with_override(self, services: Mapping[str, Json], labels: Mapping[str, str]) -> AuditInput:
         """Return a copy of the audit input with a Compose override file applied.
 
         Args:
             services: The keys of the override, by service.
             labels: The node that gets each of these labels, with the value `true`.
-            version: The `version` to which older stack files are raised.
         """
         stacks, data = deepcopy(dict(self.stacks)), self.data
         for content in stacks.values():
@@ -198,10 +201,6 @@ class AuditInput:
             override |= {key: content[key] for key in content.keys() & {"version"}}
             locked = content.setdefault(LOCKED, {})
             locked["more"] = [*locked.get("more", ()), override]
-        if version != self.version:
-            for _, file in list_stack_files(stacks):
-                if parse_minor_version(file.get("version")) < parse_minor_version(version):
-                    file["version"] = version
         for label, node in labels.items():
             data, _ = set_value_at_path(data, f'cluster.nodes.{node}.labels["{label}"]', "true")
         return replace(self, data=data, stacks=stacks)

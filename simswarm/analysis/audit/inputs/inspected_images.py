@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.inputs.origin import parse_minor_version
+from simswarm.analysis.audit.inputs.origin import is_older_format
 from simswarm.extras import needed_by
 from simswarm.runner.results.result import Json
 from simswarm.scenario.mount_contents import classify_path
@@ -32,8 +32,8 @@ _GRACEFUL_SIGNALS = ("QUIT", "3", "WINCH", "28")
 """The signals on which nginx, PHP-FPM and httpd finish their open requests before they exit."""
 _IMAGE_CHECK = "true # the image's health check"
 """Replaces the command of an image's health check, which is never run and may contain a secret."""
-_START_PERIOD_SINCE = 4
-"""The minor version of the Compose 3.x format that introduced `start_period`."""
+_START_PERIOD_SINCE = "3.4"
+"""The Compose file version that introduced `start_period`."""
 
 
 def add_inspected_images(audit_input: AuditInput) -> AuditInput:
@@ -59,9 +59,9 @@ def add_inspected_images(audit_input: AuditInput) -> AuditInput:
         images[key] = (
             _describe_data(config, known) | _describe_stop(config, users) | images.get(key, {})
         )
-    allows_start_period = all(
-        parse_minor_version(stack.get("version")) >= _START_PERIOD_SINCE
-        for stack in audit_input.stacks.values()
+    allows_start_period = not any(
+        is_older_format(origin.loaded_version, _START_PERIOD_SINCE)
+        for origin in audit_input.origins
     )
     overrides = {
         service: {"healthcheck": keys}
@@ -74,7 +74,7 @@ def add_inspected_images(audit_input: AuditInput) -> AuditInput:
         data=audit_input.data | {"images": images},
         inspected_images={name: name in configs for name in names},
     )
-    return inspected.with_override(overrides, {}, inspected.version) if overrides else inspected
+    return inspected.with_override(overrides, {}) if overrides else inspected
 
 
 def _describe_data(config: ImageConfig, known: KnownImage) -> Json:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
@@ -25,7 +24,9 @@ class StackOrigin:
     keys: Mapping[str, str]
     """The key of each service in the files, by the service's name in the audit."""
     version: str | None
-    """The `version` of its first file."""
+    """The `version` of its first file, as written."""
+    loaded_version: str
+    """The format in which Docker reads its files, such as `3.13` for `version: "3"`."""
     variables: frozenset[str]
     """The names of the variables that its files use."""
     given_name: str = ""
@@ -83,12 +84,13 @@ class StackOrigin:
 
 def build_stack_origin(stack: Stack, loaded: LoadedStack) -> StackOrigin:
     """Return the origin of one of a scenario's initial stacks."""
-    version = stack.content.get("version")
+    written = stack.content.get("version")
     return StackOrigin(
         name="" if loaded.namespace is None else loaded.namespace.name,
         sources=loaded.sources,
         keys={spec.name: spec.name.removeprefix(loaded.prefix) for spec in stack.services},
-        version=None if version is None else str(version),
+        version=None if written is None else str(written),
+        loaded_version=stack.config.version,
         variables=stack.variables,
     )
 
@@ -98,12 +100,8 @@ def find_origin(origins: Sequence[StackOrigin], service: str | None) -> StackOri
     return next((origin for origin in origins if service in origin.keys), origins[0])
 
 
-def parse_minor_version(version: str | None) -> int:
-    """Return the minor number of a Compose file version; a file without one may use every key.
-
-    A plain `3` means 3.0, as in older Docker clients.
-    """
-    if version is None:
-        return sys.maxsize
-    minor = str(version).partition(".")[2]
-    return int(minor) if minor.isdecimal() else 0
+def is_older_format(loaded_version: str, needed: str | None) -> bool:
+    """Return True if the format `3.N` that the loader has chosen is older than `needed`, if any."""
+    if needed is None:
+        return False
+    return int(loaded_version.removeprefix("3.")) < int(needed.removeprefix("3."))

@@ -21,8 +21,8 @@ from simswarm.scenario.traefik.backends import select_traefik_labels
 from simswarm.scenario.traefik.settings import read_provider
 
 _SECTIONS = ("volumes", "networks", "secrets", "configs")
-_VERSION_WITH_NAMES = "3.9"
-"""A Compose file version in which every kind of object can have a `name`."""
+_VERSION_WITH_NAMES = "3.5"
+"""The first Compose file version in which every kind of object can have a `name`."""
 
 
 class ObjectName(NamedTuple):
@@ -87,7 +87,7 @@ def name_misaddressed_networks(audit_input: AuditInput, stack_name: str) -> Audi
             names[key] = add_stack_prefix(stack_name, key)
     if not names:
         return audit_input
-    stacks, data = deepcopy(dict(audit_input.stacks)), deepcopy(audit_input.data)
+    stacks, data = _copy_stacks_for_names(audit_input), deepcopy(audit_input.data)
     if DEFAULT_NETWORK in names:  # It need not be declared.
         for _, file in list_stack_files(stacks):
             file["networks"] = {DEFAULT_NETWORK: {}, **(file.get("networks") or {})}
@@ -115,7 +115,7 @@ def _list_traefik_networks(services: Services) -> Iterator[str]:
 def _name_volumes(audit_input: AuditInput, stack: str, prefix: str) -> AuditInput:
     if stack not in audit_input.stacks:
         return audit_input
-    stacks = deepcopy(dict(audit_input.stacks))
+    stacks = _copy_stacks_for_names(audit_input)
     # Read the files, because among several stacks every loaded volume already has a full name.
     volumes = [
         (key, settings or {})
@@ -144,15 +144,17 @@ def _write_names(audit_input: AuditInput, names: dict[ObjectName, str]) -> Audit
     unnamed = [key for key, name in _list_objects(audit_input) if key in names and not name]
     if not unnamed:
         return audit_input
-    stacks = deepcopy(dict(audit_input.stacks))
+    stacks = _copy_stacks_for_names(audit_input)
     _set_names(stacks, {key: names[key] for key in unnamed})
     return replace(audit_input, stacks=stacks)
 
 
+def _copy_stacks_for_names(audit_input: AuditInput) -> dict[str, Json]:
+    return deepcopy(dict(audit_input.with_version(_VERSION_WITH_NAMES).stacks))
+
+
 def _set_names(stacks: Mapping[str, Json], names: Mapping[ObjectName, str]) -> None:
     for _, file in list_stack_files(stacks):
-        if "version" in file:
-            file["version"] = _VERSION_WITH_NAMES
         for key, name in names.items():
             objects = file.get(key.section) or {}
             if key.name in objects:

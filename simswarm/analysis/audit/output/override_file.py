@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from simswarm.analysis.audit.fixes.changes import Changes
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND, Pin
-from simswarm.analysis.audit.inputs.origin import StackOrigin, parse_minor_version
+from simswarm.analysis.audit.inputs.origin import StackOrigin, is_older_format
 from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
 from simswarm.analysis.audit.report import Report
 from simswarm.runner.results.result import Json
@@ -27,7 +27,7 @@ def format_manual_edits(changes: Changes, origins: Iterable[StackOrigin]) -> Ite
     for origin, edits in edited:
         if origin.name:
             yield f"  --- {origin.files[0]}"
-        if parse_minor_version(origin.version) < parse_minor_version(changes.version):
+        if is_older_format(origin.loaded_version, changes.version):
             yield f"  -version: {format_flow_style(origin.version)}"
             yield f"  +version: {format_flow_style(changes.version)}    # in all files"
         yield "   services:"

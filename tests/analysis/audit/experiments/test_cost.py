@@ -116,7 +116,7 @@ def test_a_fix_changes_only_the_jobs_of_its_service(tmp_path):
     original = subject_of(tmp_path, {"web": WEB, "db": APP})
     pin = {"db": {"deploy": {"placement": {"constraints": ["node.labels.db == true"]}}}}
     before = set_up(original)
-    after = set_up(original.with_override(pin, {"db": "w1"}, original.version))
+    after = set_up(original.with_override(pin, {"db": "w1"}))
     assert build_job(before, RELEASE) == build_job(after, RELEASE)
     assert build_job(before, Release("db", "good")) != build_job(after, Release("db", "good"))
 

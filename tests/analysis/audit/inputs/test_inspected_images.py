@@ -131,7 +131,7 @@ def test_a_service_inherits_each_health_setting_that_it_leaves_out(engine, tmp_p
 def test_an_old_file_format_gets_the_start_period_as_retries(engine, tmp_path):
     engine.configs[IMAGE] = {"Healthcheck": {**CHECK, "StartPeriod": 40 * SECOND}}
     inspected = inspect(tmp_path, version="3.2")
-    assert (inspected.version, get_health(inspected).retries) == ("3.2", 22)
+    assert (inspected.stacks[""]["version"], get_health(inspected).retries) == ("3.2", 22)
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS
 from simswarm.analysis.audit.fixes.changes import deep_merge
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.inputs.declarations import LABEL_PREFIX
-from simswarm.analysis.audit.inputs.origin import parse_minor_version
+from simswarm.analysis.audit.inputs.origin import is_older_format
 from simswarm.analysis.audit.output.override_file import format_label_commands, format_yaml_block
 from simswarm.analysis.audit.output.page.replay import Replay
 from simswarm.analysis.audit.output.page.table import get_anchor, get_status, render_table
@@ -171,8 +171,7 @@ def _render_changes(group: Group, report: Report) -> Iterator[str]:
         f'These keys need version: "{change.version}" in all files.'
         for change in changes
         for origin in report.origins
-        if origin.select(change.by_hand)
-        and parse_minor_version(origin.version) < parse_minor_version(change.version)
+        if origin.select(change.by_hand) and is_older_format(origin.loaded_version, change.version)
     )
     yield _render_paragraphs(notes)
 
