@@ -27,6 +27,7 @@ EXPECTED = {
     "careful.yml": Expected(0),
     "config-folder.yml": Expected(1, ("data-left-behind", "never-restarted")),
     "external-default.yml": Expected(1, ("broken-release",)),
+    "four-replicas.yml": Expected(1, ("never-restarted",)),
     "fresh-clone.yml": Expected(1, ("broken-release",), ("unset",)),
     "hidden-state.yml": Expected(1, ("data-left-behind",), ("replicas", "start-first")),
     "host-port.yml": Expected(1, ("moving-address", "broken-release"), ("replicas", "start-first")),
@@ -61,6 +62,12 @@ def test_a_stack_has_its_findings_and_passes_with_its_fixes(capsys, file):
     override = Path("fixes.yml").read_text().partition("\nservices:")[2]
     assert [key for key in expected.not_in_override if key in override] == []
     assert audit(capsys, f"{file},fixes.yml", "--against", file) == (0, ())
+
+
+def test_replicas_with_a_health_check_get_a_tested_restart_policy(capsys):
+    audit(capsys, "four-replicas.yml", "--fix", "fixes.yml")
+    deploy = yaml.safe_load(Path("fixes.yml").read_text())["services"]["api"]["deploy"]
+    assert deploy["restart_policy"] == {"condition": "any"}
 
 
 def test_limitations_fail_only_with_strict(capsys):

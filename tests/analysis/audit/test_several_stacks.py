@@ -15,7 +15,6 @@ from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments, select_stacks
-from simswarm.analysis.audit.services.exclusions import find_likely_one_shots
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
@@ -199,9 +198,6 @@ def test_a_short_name_of_a_skipped_service_does_not_pass_to_another_stack():
 
 
 def test_the_name_of_a_stack_says_nothing_about_its_services():
-    worker = WEB | {"deploy": {"restart_policy": {"condition": "on-failure"}}}
-    audit_input = read(migrate=stack({"worker": worker}), app=stack({"migrate": worker}))
-    assert list(find_likely_one_shots(audit_input)) == ["app_migrate"]
     content = stack({"zk": {"image": "zookeeper:3.9"}})
     profiles = build_profiles(read(app1=content, app2=content, app3=content))
     assert not any(profile.quorum for profile in profiles.values())

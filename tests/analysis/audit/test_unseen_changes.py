@@ -75,14 +75,6 @@ def test_a_configured_proxy_without_backends_is_an_assumption(tmp_path, proxy, k
     assert any("no calls from proxy" in line for line in lines) == is_assumed
 
 
-@pytest.mark.parametrize(
-    ("command", "may_run_once"), [("celery -A shop worker", False), ("rq worker --burst", True)]
-)
-def test_a_queue_worker_is_no_one_off_command(tmp_path, command, may_run_once):
-    subject = subject_of(tmp_path, {"a": {"image": "a:1", "command": command, "deploy": LIMITED}})
-    assert build_profiles(subject)["a"].may_run_once == may_run_once
-
-
 @pytest.mark.slow
 def test_the_override_file_lists_the_outages_that_it_does_not_fix(tmp_path):
     report = audited(tmp_path, {"app": {"image": "app:1", "command": "run", "deploy": LIMITED}})

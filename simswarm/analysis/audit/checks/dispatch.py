@@ -33,7 +33,6 @@ from simswarm.analysis.audit.experiments.kinds import (
 from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.weakness import Weakness
-from simswarm.analysis.audit.services.lifetime import runs_one_off_command
 from simswarm.analysis.audit.services.profiles import Profile
 
 
@@ -61,9 +60,7 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
         yield from ((name, weakness) for weakness in check_data_safety(context, profile, effect))
         if observation.is_conclusive and (untagged := check_image_tag(context, profile, effect)):
             yield name, untagged
-        # A command that is meant to exit can't be down.
-        is_one_off = profile.may_run_once and runs_one_off_command(profile.spec.task.container)
-        if observation.is_conclusive and not is_one_off:
+        if observation.is_conclusive:
             for check in (_check_availability, check_moving_address):
                 if (weakness := check(context, profile, effect)) is not None:
                     yield name, weakness

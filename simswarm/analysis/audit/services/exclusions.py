@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.lifetime import (
-    infer_short_lived_reason,
-    is_evidently_one_off,
-    runs_server_command,
-)
-from simswarm.analysis.audit.services.profiles import build_profiles
-from simswarm.analysis.audit.services.storage import Storage
+from simswarm.analysis.audit.services.lifetime import infer_short_lived_reason
+from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.runner.results.result import Json
 from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.specs import Replicated, ServiceSpec, get_desired_task_count
 from simswarm.worlds.sim.machine.health import predict_first_health_result
@@ -43,24 +38,33 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
 
 def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
     """Return the services that appear to be one-off or periodic jobs, with reasons."""
-    services, reasons = Services(audit_input.scenario), {}
-    for name, profile in build_profiles(audit_input).items():
-        if audit_input.is_declared_one_shot(name) is not None:
+    profiles, reasons = build_profiles(audit_input), {}
+    data_of_servers = {
+        directory.location.address
+        for profile in profiles.values()
+        if not profile.may_run_once
+        for directory in profile.storage.data.persistent
+    }
+    for name, profile in profiles.items():
+        if not profile.may_run_once or profile.route is not None:
             continue
-        service = services.by_name[name]
-        has_data = _has_persistent_data(audit_input, service, profile.storage)
-        reason = infer_short_lived_reason(service, profile.storage.data)
+        data = profile.storage.data
         # A command such as `chown` or `pg_dump` works on the data of another service.
-        if profile.route is None and reason and (is_evidently_one_off(service) or not has_data):
+        is_client = profile.storage.is_store and not data.runs_server
+        own = {directory.location.address for directory in data.mounted}
+        is_helper = is_client or (bool(own) and own <= data_of_servers)
+        reason = infer_short_lived_reason(profile.spec.task.container, profile.restart)
+        if reason and (is_helper or not _has_persistent_data(audit_input, profile)):
             reasons[name] = reason
     return reasons
 
 
-def _has_persistent_data(audit_input: AuditInput, service: KnownService, storage: Storage) -> bool:
-    state = audit_input.scenario.applications.get(service.name, Application()).state
+def _has_persistent_data(audit_input: AuditInput, profile: Profile) -> bool:
+    state = audit_input.scenario.applications.get(profile.name, Application()).state
+    storage = profile.storage
     return (
         storage.has_data_mount
-        or (storage.is_store and runs_server_command(service))
+        or (storage.is_store and storage.data.runs_server)
         or state not in (None, "none")
     )
 
@@ -71,12 +75,10 @@ def build_downsizing_overrides(audit_input: AuditInput) -> dict[str, Json]:
     The overrides lower the replica count or the health check interval, so that these services are
     not skipped.
     """
-    services, oversized = Services(audit_input.scenario), find_oversized_services(audit_input)
+    oversized = find_oversized_services(audit_input)
     reduced: dict[str, Json] = {}
     for name, profile in build_profiles(audit_input).items():
-        if name in oversized and _has_persistent_data(
-            audit_input, services.by_name[name], profile.storage
-        ):
+        if name in oversized and _has_persistent_data(audit_input, profile):
             keys = reduced[name] = {}
             if (get_desired_task_count(profile.spec.mode) or 0) > MAX_REPLICAS:
                 keys["deploy"] = {"replicas": 3}

@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.lifetime import may_run_once, runs_server_command
+from simswarm.analysis.audit.services.lifetime import may_run_once, runs_known_server
 from simswarm.analysis.audit.services.quorums import find_quorums
 from simswarm.analysis.audit.services.routes import (
     Route,
@@ -23,6 +23,7 @@ from simswarm.analysis.audit.services.routes import (
 from simswarm.analysis.audit.services.storage import Storage, infer_storage
 from simswarm.scenario import proxies
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.constraints import satisfies
@@ -171,11 +172,12 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         storage = infer_storage(service, scenario)
         is_in_front = bool(service.ports) or has_proxy_labels(service) or is_proxied(route)
         is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
+        gets_requests = is_in_front or _is_declared(route, scenario)
         runs_once = audit_input.is_declared_one_shot(spec.name) is None and may_run_once(
             service,
             services,
-            is_exposed=is_in_front,
-            has_server_image=storage.is_store or storage.has_stateless_image,
+            storage.data,
+            gets_requests=gets_requests,
         )
         health = container.health
         entry = route and next(
@@ -200,6 +202,13 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     return by_name
 
 
+def _is_declared(route: Route | None, scenario: Scenario) -> bool:
+    """Return True if a route's last hop comes from `traffic` or `calls`, and wasn't inferred."""
+    return route is not None and all(
+        scenario.applications.get(caller, Application()).calls for caller in route.path[-2:-1]
+    )
+
+
 def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:
     """Return True if the stack shows that tasks of a service can run side by side."""
     if storage.is_writable or storage.is_store or _is_named_after_store(service) or not is_exposed:
@@ -207,7 +216,8 @@ def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) 
     if (get_desired_task_count(service.spec.mode) or 1) > 1:
         return True
     # A second task on another node would read another copy of a local volume or directory.
-    return storage.has_stateless_image and runs_server_command(service) and not storage.read
+    is_server = runs_known_server(service.spec.task.container, storage.data)
+    return storage.has_stateless_image and is_server and not storage.read
 
 
 def _is_named_after_store(service: KnownService) -> bool:

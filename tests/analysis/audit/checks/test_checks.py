@@ -224,11 +224,3 @@ def test_replicas_with_a_copy_on_every_node_risk_two_writers_but_no_empty_start(
     (entry,) = [entry for entry in report.entries if entry.finding.severity == "data"]
     assert entry.finding.check == "two-writers"
     assert "max_replicas_per_node: 1" in entry.advice
-
-
-def test_a_command_that_changes_the_owner_of_a_volume_is_not_audited_as_a_server(tmp_path):
-    owner = {"image": "alpine:3", "command": "chown -R 70 /x", "volumes": ["data:/x"]}
-    owner["deploy"] = {"restart_policy": {"condition": "on-failure"}}
-    report = audited(tmp_path, {"owner": owner})
-    assert report.findings == []
-    assert "seems to run once" in report.unchecked[0]

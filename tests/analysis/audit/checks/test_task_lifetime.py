@@ -7,7 +7,7 @@ import pytest
 from simswarm.analysis.audit.experiments.kinds import Release, TaskExit
 from simswarm.analysis.audit.experiments.planning import SLOW_START
 from simswarm.analysis.audit.services.exclusions import find_likely_one_shots
-from tests.analysis.audit.audited import CAREFUL
+from tests.analysis.audit.audited import CAREFUL, HEALTH
 from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
 ON_FAILURE = {"image": "app:1", "deploy": {"restart_policy": {"condition": "on-failure"}}}
@@ -19,35 +19,47 @@ def list_findings(folder, service, *experiments):
     return run_experiments(setup, experiments)
 
 
+@pytest.mark.parametrize("command", [LOAD_DATA, "./launch.sh", "gunicorn shop"])
 @pytest.mark.parametrize(
-    ("command", "expected"),
+    ("keys", "deploy", "is_server"),
     [
-        (LOAD_DATA, True),
-        ("alembic upgrade head", True),
-        ("sh -c 'wait-for db && pg_restore -d shop /dump'", True),
-        ("python import_data.py", True),
-        ("python consumer.py --queue import", False),
-        ("./load-balancer --import rules", False),
-        ("start --import-realm", False),
-        ("sh -c 'alembic upgrade head && python app.py'", False),
-        ("sh -c 'while true; do sleep 1d; pg_dump shop'", False),
-        ("python -c 'import shop; shop.run()'", False),
+        ({}, {}, False),
+        ({}, {"mode": "global"}, False),
+        ({"healthcheck": {"disable": True}}, {}, False),
+        ({"image": "postgres:16"}, {}, False),
+        ({"ports": ["80:80"]}, {}, True),
+        ({"healthcheck": HEALTH}, {}, True),
+        ({}, {"replicas": 2}, True),
+        ({}, {"labels": ["traefik.enable=true"]}, True),
     ],
 )
-def test_only_a_well_known_one_off_command_is_skipped(tmp_path, command, expected):
-    setup = set_up(tmp_path, {"app": ON_FAILURE | {"command": command}})
-    assert bool(find_likely_one_shots(setup.audit_input)) == expected
+def test_the_structure_of_a_service_shows_a_server_whatever_its_command(
+    tmp_path, command, keys, deploy, is_server
+):
+    service = ON_FAILURE | keys | {"command": command, "deploy": ON_FAILURE["deploy"] | deploy}
+    setup = set_up(tmp_path, {"migrate": service})
+    assert setup.profiles["migrate"].may_run_once != is_server
+    assert bool(find_likely_one_shots(setup.audit_input)) != is_server
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("command", "expected"),
-    [(LOAD_DATA, set()), ("python consumer.py", {"never-restarted", "broken-release"})],
+    "keys",
+    [
+        {"image": "postgres:16", "command": "postgres -c fsync=on"},
+        {"image": "prom/node-exporter:v1.8.0", "command": "--path.rootfs=/host"},
+        {"image": "nginx:1"},
+    ],
 )
-def test_a_one_off_command_with_data_is_not_expected_to_stay_up(tmp_path, command, expected):
-    service = ON_FAILURE | {"command": command, "volumes": ["data:/files"]}
-    findings = list_findings(tmp_path, service, TaskExit("app"), Release("app", "broken"))
-    assert {finding.check for finding in findings if finding.severity == "outage"} == expected
+def test_a_known_image_with_its_own_command_is_a_server(tmp_path, keys):
+    assert not set_up(tmp_path, {"init": ON_FAILURE | keys}).profiles["init"].may_run_once
+
+
+@pytest.mark.parametrize(("source", "is_skipped"), [("data", True), ("/srv/own", False)])
+def test_a_command_with_data_is_skipped_only_if_a_server_owns_it(tmp_path, source, is_skipped):
+    db = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
+    owner = ON_FAILURE | {"command": "./prepare", "volumes": [f"{source}:/data"]}
+    setup = set_up(tmp_path, {"db": db, "owner": owner})
+    assert bool(find_likely_one_shots(setup.audit_input)) == is_skipped
 
 
 @pytest.mark.slow

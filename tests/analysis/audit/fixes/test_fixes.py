@@ -88,15 +88,10 @@ def test_only_a_stateless_replica_that_fits_gets_a_second_task(
     [
         app(),
         app() | {"command": "python manage.py loaddata prices.json"},
-        app() | {"command": "./send-invoices", "healthcheck": HEALTH},
-        app(labels=PROXIED) | {"entrypoint": "./send-invoices"},
         app() | {"image": "postgres:16", "command": "psql -U postgres -f prices.sql"},
-        app() | PORT | {"command": "certonly --standalone"},
         app(restart_policy={"max_attempts": 1}),
-        app() | {"command": "rq worker --burst", "healthcheck": HEALTH},
         app() | VOLUME,
         app() | DB | {"command": "vacuumdb postgres"},
-        app() | {"image": "mongo:7", "command": "mongod --repair", "volumes": ["data:/data/db"]},
     ],
 )
 def test_a_possible_one_off_command_is_not_changed(tmp_path, service):

@@ -8,7 +8,6 @@ from simswarm.analysis.audit.assumptions import list_input_assumptions
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.services.exclusions import find_likely_one_shots
 from simswarm.analysis.audit.services.profiles import build_profiles
 from tests.analysis.audit.audited import subject_of
 
@@ -97,25 +96,6 @@ def test_one_assumption_names_the_stores_whose_state_is_taken_as_disposable(tmp_
     (line,) = (line for line in list_input_assumptions(setup, {}) if "disposable" in line)
     assert {name for name in services if name in line} == {"queue", "metrics"}
     assert "state: volume" in line
-
-
-@pytest.mark.parametrize(
-    ("image", "command", "policy", "runs_once"),
-    [
-        ("postgres:16", "psql -h x -f /a.sql", {"condition": "on-failure"}, True),
-        ("mysql:8", "sh -c 'sleep 9; mysql -h x < /a.sql'", {"max_attempts": 3}, True),
-        ("redis:7", "redis-cli -h x flushall", {"condition": "on-failure"}, True),
-        ("redis:7", "redis-cli -h x monitor", {"condition": "on-failure"}, False),
-        ("postgres:16", "psql -h x -f /a.sql", {"condition": "any"}, False),
-        ("postgres:16", "sh -c 'while sleep 9; do psql -f /a; done'", {"max_attempts": 3}, False),
-        ("postgres:16", "postgres -c fsync=on", {"condition": "on-failure"}, False),
-    ],
-)
-def test_a_database_client_with_limited_restarts_seems_to_run_once(
-    tmp_path, image, command, policy, runs_once
-):
-    services = {"s": {"image": image, "command": command, "deploy": {"restart_policy": policy}}}
-    assert ("s" in find_likely_one_shots(subject_of(tmp_path, services))) is runs_once
 
 
 @pytest.mark.parametrize(("is_master", "needs_volume"), [("true", True), ("false", False)])

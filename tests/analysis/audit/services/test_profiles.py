@@ -91,7 +91,7 @@ def test_services_that_are_meant_to_end_are_left_out(tmp_path):
         return {"image": "app:1", "deploy": {"restart_policy": policy}}
 
     services = {
-        "migrate": restarted(condition="on-failure"),
+        "migrate": restarted(condition="on-failure") | {"command": "./migrate"},
         "worker": restarted(condition="on-failure"),
         "prune": restarted(delay="24h"),
         "cron": {"image": "app:1", "deploy": {"replicas": 0}},
@@ -111,7 +111,7 @@ def test_services_that_are_meant_to_end_are_left_out(tmp_path):
     "policy", [{"condition": "on-failure"}, {"condition": "none"}, {"delay": "1h"}]
 )
 def test_no_assumption_skips_a_service_with_data(tmp_path, policy):
-    common = {"command": "--init-file /init.sql", "deploy": {"restart_policy": policy}}
+    common = {"command": "mysqld --init-file /init.sql", "deploy": {"restart_policy": policy}}
     services = {
         "volume": {"image": "mysql:8", "volumes": ["data:/var/lib/mysql"], **common},
         "container": {"image": "mysql:8", **common},
