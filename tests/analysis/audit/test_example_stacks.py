@@ -34,6 +34,7 @@ EXPECTED = {
     "long-image-name.yml": Expected(1, ("broken-release",)),
     "needs-manager.yml": Expected(1, ("needs-manager",)),
     "no-common-network.yml": Expected(1, ("unreachable",)),
+    "one-manager.yml": Expected(1, ("moving-address",)),
     "only-a-job.yml": Expected(0),
     "replica-set.yml": Expected(0),
     "runs-once.yml": Expected(3, (), ("condition",)),

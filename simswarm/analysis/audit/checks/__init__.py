@@ -18,4 +18,5 @@ Each weakness has one of three severities:
 Invariants:
     I1. A weakness is reported only if an experiment has demonstrated it.
     I2. What depends on the number or size of nodes is reported only if the cluster is known.
+        The exception is a deploy that gets stuck on one node, which then counts as a blip.
 """

@@ -14,7 +14,11 @@ from simswarm.analysis.audit.checks.nodes import (
     check_maintenance,
     report_no_leader,
 )
-from simswarm.analysis.audit.checks.releases import check_broken_release, check_good_release
+from simswarm.analysis.audit.checks.releases import (
+    check_broken_release,
+    check_good_release,
+    check_release_on_one_node,
+)
 from simswarm.analysis.audit.checks.restarts import check_task_exit
 from simswarm.analysis.audit.checks.startup import (
     check_eligible_nodes,
@@ -48,6 +52,9 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
     if isinstance(experiment, Probe):
         if not observation.incomplete_reason:
             yield experiment.service, experiment.weakness
+        return
+    if isinstance(experiment, Release) and experiment.kind == "one-node":
+        yield from check_release_on_one_node(context, experiment.service)
         return
     if not observation.has_begun and experiment != Baseline():
         if isinstance(experiment, Crash) and observation.is_conclusive:

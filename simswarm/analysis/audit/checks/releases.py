@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from simswarm.analysis.audit.checks.context import (
     Context,
     is_lack_of_room_certain,
@@ -58,10 +60,7 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
     name, seconds = profile.name, compute_downtime(effect)
     is_certain = is_lack_of_room_certain(context.setup.audit_input, profile)
     if effect.update == "updating" and effect.pending and is_certain:
-        cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
-        completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
-        message = ServiceImpact("a deploy", name, "never completes")
-        return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
+        return _report_stuck_update(name, effect, "never completes")
     if has_interrupted_quorum(profile, effect):
         return report_restart_of_all_members(profile, effect)
     if effect.update != "completed" or not 0 < seconds < INDEFINITE or profile.route is None:
@@ -76,6 +75,25 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
         (*start, *list_health_assumptions(profile)),
     )
     return Weakness("deploy-loses-requests", message, cause, UPDATE_KEY, seconds, assumptions)
+
+
+def check_release_on_one_node(context: Context, name: str) -> Iterator[tuple[str, Weakness]]:
+    """Yield a service and its weakness if a good release gets stuck on a swarm of one node."""
+    if context.observation.incomplete_reason:
+        return
+    effect, setup = context.observation.services[name], context.setup
+    if effect.update == "updating" and effect.pending:
+        managers = setup.audit_input.scenario.cluster.manager_names
+        needs_manager = set(setup.profiles[name].nodes) <= set(managers)
+        impact = f"never completes if the swarm has one node{' or one manager' * needs_manager}"
+        yield name, _report_stuck_update(name, effect, impact)._replace(is_hypothetical=True)
+
+
+def _report_stuck_update(name: str, effect: Effect, impact: str) -> Weakness:
+    cause = f"the new task cannot be scheduled while the old one runs: {effect.pending}"
+    completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
+    message = ServiceImpact("a deploy", name, impact)
+    return Weakness("update-stuck", message, cause, UPDATE_KEY, expectation=completes)
 
 
 def advise_on_stuck_update(profile: Profile) -> str:

@@ -64,10 +64,11 @@ class Release:
     """An experiment in which a service is updated to a good, broken or slow-starting image."""
 
     service: str
-    kind: Literal["good", "broken", "slow", "relocated"]
+    kind: Literal["good", "broken", "slow", "relocated", "one-node"]
     """`relocated` is a good release in which the scheduler has to choose other nodes. It shows what
     can happen to local data, whichever node the scheduler happens to prefer. Temporary obstacles
     don't pin a task, so absent nodes are back, and unrelated services take up no room.
+    `one-node` is a good release on a swarm of one node, instead of the assumed cluster.
     """
     listen: Duration | None = None
     """The start-up time of the new image, or None to keep that of the old image."""
@@ -127,6 +128,8 @@ def describe_experiment(experiment: Experiment) -> str:
             return f"rolling maintenance{assumption}"
         case Release(service, "relocated"):
             return f"a release that moves {service} to another node"
+        case Release(service, "one-node"):
+            return f"a release of {service} on a swarm of one node"
         case Release(service, kind):
             return f"a {kind} release of {service}"
         case Partition(service):

@@ -18,11 +18,14 @@ from simswarm.analysis.audit.experiments.kinds import (
 )
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.experiments.setup import Setup
+from simswarm.analysis.audit.inputs.assumed_cluster import ClusterKnowledge
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import (
     build_scheduler_nodes,
+    count_required_nodes,
     get_max_tasks_per_node,
     get_resource_amounts,
+    host_ports,
 )
 from simswarm.scenario.shared_directories import (
     find_directory_shared_by_replicas,
@@ -64,6 +67,8 @@ def list_experiments(setup: Setup) -> list[Experiment]:
         if name in setup.audit_input.missing.unchecked_services:
             continue
         experiments += [Release(name, "broken"), Release(name, "good")]
+        if _may_get_stuck_on_one_node(setup, profile):
+            experiments.append(Release(name, "one-node"))
         has_spare_node = profile.tasks < len(profile.eligible_nodes)
         if profile.storage.local and profile.is_replicated and has_spare_node:
             experiments.append(Release(name, "relocated"))
@@ -82,6 +87,21 @@ def list_experiments(setup: Setup) -> list[Experiment]:
     crashes = (*_list_node_crashes(setup), *_list_domain_crashes(setup))
     experiments += [replace(crash, seed=setup.seed) for crash in crashes]
     return list(dict.fromkeys((*experiments, *_list_capacity_crashes(setup))))
+
+
+def _may_get_stuck_on_one_node(setup: Setup, profile: Profile) -> bool:
+    """Return True if only the assumed nodes may give a new task its place next to the old one."""
+    is_assumed = setup.audit_input.cluster_knowledge is ClusterKnowledge.NONE
+    needs_place = profile.starts_first and get_max_tasks_per_node(profile.spec) > 0
+    return is_assumed and needs_place and profile.may_move and _fits_on_one_node(setup)
+
+
+def _fits_on_one_node(setup: Setup) -> bool:
+    specs = [profile.spec for profile in setup.profiles.values()]
+    ports = [port for spec in specs for port in host_ports(spec)]
+    if len(set(ports)) < len(ports) or any(count_required_nodes(spec) > 1 for spec in specs):
+        return False
+    return all(profile.nodes for profile in setup.on_one_node.profiles.values())
 
 
 def has_contested_room(setup: Setup) -> bool:

@@ -127,6 +127,8 @@ def select_services(setup: Setup, experiment: Experiment) -> frozenset[str]:
 
 def build_scenario(setup: Setup, experiment: Experiment) -> Json:
     """Return an experiment as a scenario without expectations."""
+    if isinstance(experiment, Release) and experiment.kind == "one-node":
+        setup = setup.on_one_node
     audit_input, running = setup.audit_input, select_services(setup, experiment)
     if len(running) < len(setup.profiles):
         known = [service for service in setup.services if service.name in running]
@@ -188,7 +190,7 @@ def _build_images(setup: Setup, experiment: Experiment) -> Json:
 
 def has_requests(setup: Setup, experiment: Experiment) -> bool:
     """Return True if clients send requests during an experiment."""
-    if not isinstance(experiment, Release) or experiment.kind in ("slow", "relocated"):
+    if not isinstance(experiment, Release) or experiment.kind not in ("good", "broken"):
         return False
     profile = setup.profiles[experiment.service]
     overlaps = profile.tasks > 1 or profile.starts_first

@@ -8,6 +8,7 @@ from functools import cached_property
 
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
+from simswarm.analysis.audit.inputs.reading import shrink_to_one_node
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.scenario.containers import build_simulated_image
@@ -67,6 +68,11 @@ class Setup:
     def services(self) -> Services:
         """The services of the scenario, with their names on each network."""
         return Services(self.audit_input.scenario)
+
+    @cached_property
+    def on_one_node(self) -> Setup:
+        """The same services on a swarm of one node, instead of the assumed cluster."""
+        return build_setup(shrink_to_one_node(self.audit_input))
 
     def get_image_key(self, service: str) -> str:
         """Return the key in the scenario's `images` that describes a service's image."""

@@ -65,13 +65,16 @@ class Weakness(NamedTuple):
     obstacle: Obstacle | None = None
     is_partial: bool = False
     """True if the service lacks only some of its tasks. A total outage is reported first."""
+    is_hypothetical: bool = False
+    """True if it needs a smaller swarm than the assumed one. It then counts only as a blip."""
 
     @property
     def severity(self) -> Severity:
         """The severity: `data`, `outage` or `blip`."""
         if self.check in ("data-left-behind", "two-writers"):
             return "data"
-        return "outage" if self.seconds == INDEFINITE or self.needs_node else "blip"
+        is_lasting = self.seconds == INDEFINITE or self.needs_node
+        return "outage" if is_lasting and not self.is_hypothetical else "blip"
 
 
 def format_seconds(seconds: float) -> str:

@@ -318,6 +318,14 @@ def _describe_other_image_tags(entries: Collection[str], audited: Scenario) -> I
             yield f"images describes {others[0]}, which doesn't apply to {image}; tags must match"
 
 
+def shrink_to_one_node(audit_input: AuditInput) -> AuditInput:
+    """Replace an assumed cluster with that of `--nodes 1`, without traffic or absent nodes."""
+    cluster = {key: value for key, value in audit_input.data["cluster"].items() if key != "nodes"}
+    data = audit_input.data | {"cluster": cluster, "traffic": []}
+    bare = replace(audit_input, data=data, node_states=())
+    return _add_cluster_assumptions(_set_node_count(bare, 1))
+
+
 def _set_node_count(audit_input: AuditInput, nodes: int) -> AuditInput:
     if audit_input.is_cluster_known:
         raise ScenarioError("--nodes and the scenario both specify a cluster; use only one of them")
