@@ -59,7 +59,7 @@ if TYPE_CHECKING:
 
     from simswarm.analysis.audit.inputs.audit_input import AuditInput
     from simswarm.analysis.audit.inputs.options import InputOptions
-    from simswarm.analysis.audit.inputs.stack_names import StackArgument
+    from simswarm.analysis.audit.inputs.stack_selection import StackArgument
     from simswarm.analysis.audit.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
@@ -69,8 +69,8 @@ STACKS = Annotated[
     list[str] | None,
     typer.Argument(
         metavar="STACK...|SCENARIO",
-        help="Stack files, directories of them, or a scenario. Several stacks share one swarm; "
-        "NAME=FILE names a stack. Comma-separated files (a.yml,b.yml) are merged into one stack.",
+        help="A stack file or a scenario. Several stacks share one swarm, and are given as "
+        "NAME=FILE. Comma-separated files (a.yml,b.yml) are merged into one stack.",
     ),
 ]
 ON = Annotated[
@@ -144,7 +144,7 @@ AGAINST = Annotated[
     typer.Option(
         metavar="STACK",
         help="Compare with this older stack, and fail only on new findings. For several stacks, "
-        "repeat the option or give a directory.",
+        "repeat the option with NAME=FILE.",
     ),
 ]
 
@@ -195,7 +195,7 @@ def audit(
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
     from simswarm.analysis.audit.inputs.options import InputOptions
-    from simswarm.analysis.audit.inputs.stack_names import StackArgument
+    from simswarm.analysis.audit.inputs.stack_selection import StackArgument
     from simswarm.analysis.audit.inputs.versions import read_versions
     from simswarm.analysis.audit.report import Threshold
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
@@ -219,7 +219,7 @@ def audit(
         allow_outside_files=allow_outside_files,
     )
     older = [_parse_stack_argument(text) for text in against] if against else None
-    audit_input, old, files = read_versions(arguments, older, options, warn)
+    audit_input, old, files = read_versions(arguments, older, options)
     _warn_of_unused_env(env, audit_input, old)
     if inspect_images:
         audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
@@ -318,8 +318,11 @@ def _format_options(values: Mapping[str, object]) -> list[str]:
 
 def _parse_stack_argument(text: str) -> StackArgument:
     """Parse `[NAME=]FILE[,FILE...]`."""
-    from simswarm.analysis.audit.inputs.stack_names import STACK_NAME, StackArgument
-    from simswarm.analysis.audit.inputs.stack_selection import split_file_list
+    from simswarm.analysis.audit.inputs.stack_selection import (
+        STACK_NAME,
+        StackArgument,
+        split_file_list,
+    )
     from simswarm.scenario.shipped import find_scenario
 
     if not text:  # such as an unset shell variable, which must not mean the current directory

@@ -17,8 +17,6 @@ from simswarm.analysis.audit.report import Report
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.state import print_detail, warn
 
-_CHECK_NAMES = "docker stack ls    # check the names: under a new name, a stack starts empty"
-
 
 @dataclass(frozen=True)
 class OverrideFile:
@@ -54,7 +52,7 @@ def plan_override_files(audit_input: AuditInput, fix: Path | None) -> list[Overr
     if len(origins) == 1:
         return [OverrideFile(origins[0], fix)]
     if not all(origin.name for origin in origins):
-        raise InvalidUsage("--fix needs the stack files: simswarm audit a.yml b.yml --on SCENARIO")
+        raise InvalidUsage("--fix needs the stack files: audit a=a.yml b=b.yml --on SCENARIO")
     if os.path.isdir(fix) or fix.suffix not in (".yml", ".yaml"):
         fix /= "fixes.yml"
     return [OverrideFile(origin, fix.with_stem(f"{fix.stem}.{origin.name}")) for origin in origins]
@@ -94,10 +92,7 @@ def write_override_files(
         print_detail(
             f"wrote {_join_paths(with_fixes)}; to deploy {'them' if with_fixes[1:] else 'it'}:"
         )
-        commands = [_CHECK_NAMES] if len(files) > 1 else []
-        commands += format_label_commands(
-            changes.pins, nodes, prefix=files[0].origin.missing_prefix
-        )
+        commands = format_label_commands(changes.pins, nodes, prefix=files[0].origin.missing_prefix)
         for command in (*commands, *(file.deploy_command for file in with_fixes)):
             print_detail(f"  {command}", wrap=False)
     if edited := [file for file in files if file.origin.select(changes.by_hand)]:

@@ -87,6 +87,6 @@ def test_a_fix_that_was_tested_with_a_health_check_says_that_the_user_must_add_i
 
 
 def test_an_override_without_fixes_says_so(audit):
-    _, text = audit("web.yml idle.yml --fix fixes.yml")
+    _, text = audit("web=web.yml idle=idle.yml --fix fixes.yml")
     assert "wrote fixes.idle.yml, without any fix" in text
     assert "contains no fix" in Path("fixes.idle.yml").read_text()

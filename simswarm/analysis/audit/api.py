@@ -36,8 +36,8 @@ def audit(
 
     Args:
         source: The path of a stack file, stack files to merge (a list, or `"a.yml,b.yml"`), or the
-            path of a scenario. For several stacks on one swarm, a directory, or a mapping from the
-            name of each stack to its file or files. Their services are then named `STACK_service`.
+            path of a scenario. For several stacks on one swarm, a mapping from the name of each
+            stack to its file or files. Their services are then named `STACK_service`.
         on: The path of a scenario that describes the cluster, images, applications and traffic. By
             default, a cluster that fits the stack is assumed.
         nodes: The number of nodes, if no scenario describes the cluster. One or two nodes have one
@@ -83,7 +83,7 @@ def audit(
         allow_outside_files=allow_outside_files,
     )
     older = None if against is None else list_stack_arguments(against)
-    audit_input, old, _ = read_versions(list_stack_arguments(source), older, options, warnings.warn)
+    audit_input, old, _ = read_versions(list_stack_arguments(source), older, options)
     if inspect_images:
         audit_input = add_inspected_images(audit_input)
         old = None if old is None else add_inspected_images(old)

@@ -158,7 +158,7 @@ def test_a_renamed_stack_loses_its_volumes_unless_it_names_them(
     write_stack(Path("db.yml"), {"db": PINNED}, volumes={"rows": volume})
     stacks = list_stack_arguments({"database": "db.yml"} | others)
     against = list_stack_arguments({"db": "old.yml"} | others)
-    current, old, _ = read_versions(stacks, against, InputOptions(nodes=2), pytest.fail)
+    current, old, _ = read_versions(stacks, against, InputOptions(nodes=2))
     report = Auditor(InProcess()).audit(current, old)
     assert list_new_checks(report) == ([] if volume else ["data-left-behind"])
     assert not report.unchecked
@@ -226,7 +226,7 @@ def test_the_given_name_of_a_single_stack_prefixes_its_volumes(tmp_path, name, f
     old = write_stack(tmp_path / "old.yml", {"db": PINNED})
     new = write_stack(tmp_path / file, {"db": PINNED}, volumes={"rows": {"name": "shop_rows"}})
     arguments = list_stack_arguments({name: new}), list_stack_arguments(old)
-    versions = read_versions(*arguments, InputOptions(nodes=2), pytest.fail)
+    versions = read_versions(*arguments, InputOptions(nodes=2))
     report = Auditor(InProcess()).audit(versions.current, versions.old)
     assert list_new_checks(report) == checks
     assert not any("under the name" in line for line in report.caveats)

@@ -46,7 +46,7 @@ def read(on=None, **stacks):
     if on is not None:
         Path("on.yaml").write_text(format_scenario_data({"simswarm": 1, **on}))
     options = InputOptions(on=on and Path("on.yaml"))
-    selected = select_stacks(list_stack_arguments(write(**stacks)), options, pytest.fail)
+    selected = select_stacks(list_stack_arguments(write(**stacks)), options)
     return read_audit_input(selected, options)
 
 
@@ -251,7 +251,10 @@ def test_stacks_compete_for_the_capacity_of_nodes():
 def test_each_stack_gets_an_override_with_which_the_next_audit_passes(capsys):
     write(wiki=stack({"db": DB}), forum=stack({"db": DB}))
     options = ["--nodes", "2", "-j", "1"]
-    assert run(["audit", "wiki", "forum/stack.yml", "--fix", "fixes", *options]) == 1
+    assert (
+        run(["audit", "wiki=wiki/stack.yml", "forum=forum/stack.yml", "--fix", "fixes", *options])
+        == 1
+    )
     output = "".join(capsys.readouterr())
     assert "docker stack deploy -c wiki/stack.yml -c fixes/fixes.wiki.yml wiki\n" in output
     assert "desired-state=running forum_db " in output

@@ -35,7 +35,7 @@ def write_checkout(file: Path) -> Path:
 def test_the_files_that_both_versions_read_are_named(tmp_path, name, is_shared):
     old, new = write_checkout(tmp_path / name), write_checkout(tmp_path / "new/stack.yml")
     arguments = list_stack_arguments(new), list_stack_arguments(old)
-    scope = read_versions(*arguments, InputOptions(), pytest.fail).current.comparison_scope
+    scope = read_versions(*arguments, InputOptions()).current.comparison_scope
     assert any("site.conf" in line and "app.env" in line for line in scope) == is_shared
 
 

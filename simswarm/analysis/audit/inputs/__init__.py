@@ -3,7 +3,7 @@
 audit_input.py           the resulting value, which needs no file
 reading.py               builds it from paths.py and options.py
 untrusted.py             keeps a hostile stack from reading or revealing other files
-stack_selection.py       turns arguments into stacks, with stack_directory.py and stack_names.py
+stack_selection.py       turns arguments into stacks, and matches their older versions
 stack_sharing.py         what several stacks get from each other
 declarations.py          what a stack file declares for the audit
 missing_input.py         the variables and files that a stack lacks, with placeholders.py
@@ -13,5 +13,4 @@ inspected_images.py      the settings of images on the local engine, with image_
 shared_files.py          the files that two versions of a stack both read
 origin.py                the file that defines each service
 own_names.py             which volumes and networks get the prefix of their stack
-override_header.py       recognizes the override files of earlier audits
 """

@@ -17,7 +17,7 @@ from simswarm.analysis.audit.inputs.declarations import AcceptanceRule, StackDec
 from simswarm.analysis.audit.inputs.missing_input import MissingInput
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, is_older_format
 from simswarm.analysis.audit.inputs.service_references import remove_service_references
-from simswarm.analysis.audit.inputs.stack_names import NameChange
+from simswarm.analysis.audit.inputs.stack_selection import NameChange
 from simswarm.files.problems import Place
 from simswarm.runner.results.result import Json
 from simswarm.scenario.assumptions import Assumption
@@ -63,8 +63,6 @@ class AuditInput:
     """The declarations in the stack files. `data` includes the part that affects runs."""
     missing: MissingInput = field(default_factory=MissingInput)
     """The variables and files for which `stacks` contains placeholders."""
-    skipped_files: Sequence[str] = ()
-    """The YAML files in the audited directories that were not taken for stacks."""
     compared_files: tuple[str, ...] = ()
     """The files of the older version."""
     comparison_scope: Sequence[str] = ()

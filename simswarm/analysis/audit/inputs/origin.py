@@ -6,12 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
 from simswarm.files.problems import Place
 from simswarm.scenario.loading.stack_files import LoadedStack, Source, count_existing_path_keys
 from simswarm.scenario.model.stack import Stack
 
 ValueT = TypeVar("ValueT")
+OVERRIDE_HEADER = "Written by simswarm audit: the fixes for"
+"""The beginning of the first comment in a generated override file."""
 
 
 @dataclass(frozen=True)

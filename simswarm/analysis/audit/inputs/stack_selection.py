@@ -4,34 +4,45 @@ from __future__ import annotations
 
 import os
 import posixpath
-from collections.abc import Callable, Collection, Mapping, Sequence
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.paths import StackPaths
-from simswarm.analysis.audit.inputs.stack_directory import find_stack_files, is_empty_directory
-from simswarm.analysis.audit.inputs.stack_names import (
-    NameChange,
-    StackArgument,
-    adopt_names_from_networks,
-    choose_stack_names,
-    read_service_keys,
-)
-from simswarm.analysis.audit.inputs.stray_overrides import reject_stray_overrides
 from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist
-from simswarm.files.userfiles import real_path
+from simswarm.docker.compose.client import NEWEST_CLIENT, client
+from simswarm.docker.compose.yaml import StackDocument
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.secrets_configs import Namespace
 from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 
-Warn = Callable[[str], None]
+STACK_NAME = re.compile(r"[A-Za-z0-9]+([-_]+[A-Za-z0-9]+)*")
+"""The stack names with which Docker accepts the names of the services."""
+_NAMED_FORM = "NAME=FILE, as in: wiki=wiki.yml forum=forum.yml"
+
 Files: TypeAlias = str | Path | Sequence[str | Path]
 Stacks: TypeAlias = Files | Mapping[str, Files]
-"""The stacks in a Python call: a file or directory, files to merge, or the files by stack name."""
+"""The stacks in a Python call: a file, files to merge, or the files by stack name."""
+
+
+class StackArgument(NamedTuple):
+    """The files of one stack, as the user specified them."""
+
+    paths: tuple[Path, ...]
+    name: str = ""
+    """The stack's name, or "" if the user didn't give one."""
+
+
+class NameChange(NamedTuple):
+    """The different names that the user gave to two versions of a stack."""
+
+    old: str
+    new: str
 
 
 class OldStacks(NamedTuple):
@@ -76,160 +87,113 @@ def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
     return arguments
 
 
-def select_stacks(
-    arguments: Sequence[StackArgument], options: InputOptions, warn: Warn
-) -> StackPaths:
+def select_stacks(stacks: Sequence[StackArgument], options: InputOptions) -> StackPaths:
     """Return the stacks that arguments stand for. A single stack is simulated without a name.
 
     Raises:
-        ScenarioError: A file or a name is invalid, or a directory contains no stack.
+        ScenarioError: A path is a directory, or a name is invalid or missing.
     """
-    stacks = _expand_directories(arguments, options, warn)
+    _require_files(stacks, options)
+    _require_valid_names(stacks, is_name_needed=len(stacks) > 1)
     if len(stacks) == 1:
         return stacks[0].paths
-    reject_stray_overrides(stacks)
-    names = adopt_names_from_networks(stacks, choose_stack_names(stacks))
     # Stacks share a relative bind mount exactly if it is the same directory in the checkout.
     directories = [Path(os.path.abspath(stack.paths[0])).parent for stack in stacks]
     root = os.path.commonpath(directories)
     selected = {}
-    for name, stack, directory in zip(names, stacks, directories, strict=True):
+    for (paths, name), directory in zip(stacks, directories, strict=True):
         simulated = posixpath.join(FOLDER, *directory.relative_to(root).parts)
-        selected[name] = NamespacedFiles(stack.paths, Namespace(name=name, directory=simulated))
+        selected[name] = NamespacedFiles(paths, Namespace(name=name, directory=simulated))
     return selected
 
 
 def select_old_stacks(
-    arguments: Sequence[StackArgument],
-    current: StackPaths,
-    options: InputOptions,
-    warn: Warn,
-    given_names: Sequence[str] = (),
+    arguments: Sequence[StackArgument], current: Sequence[StackArgument], options: InputOptions
 ) -> OldStacks:
     """Return the older versions of the `current` stacks, with the names and directories of those.
 
-    Stacks are matched by name, and the remaining ones by their position and services. An empty file
-    or directory stands for one that didn't exist yet. `given_names` are the names that the user
-    gave to current stacks.
+    An empty file stands for one that didn't exist yet.
 
     Raises:
-        ScenarioError: A file or a name is invalid, or no old stack matches a current one.
+        ScenarioError: A path is a directory, or a name is invalid or missing.
     """
-    filled = [
-        argument for argument in arguments if not all(map(is_empty_directory, argument.paths))
+    _require_files(arguments, options)
+    filled = (stack._replace(paths=_drop_empty_files(stack.paths)) for stack in arguments)
+    old = [stack for stack in filled if stack.paths]
+    if not old:
+        return OldStacks(())
+    is_single = len(arguments) == len(current) == 1
+    _require_valid_names(old, is_name_needed=not is_single)
+    _require_valid_names(current, is_name_needed=not is_single)
+    older = {current[0].name: old[0]} if is_single else _match_stacks(old, current)
+    unmatched = [stack.paths[0] for stack in old if stack not in older.values()]
+    name_changes = [
+        NameChange(stack.name, name)
+        for name, stack in older.items()
+        if name and stack.name and name != stack.name
     ]
-    if arguments and not filled:
-        return OldStacks(())
-    stacks = _expand_directories(filled, options, warn)
-    if not any(_drop_empty_files(stack.paths) for stack in stacks):
-        return OldStacks(())
-    old = dict(zip(choose_stack_names(stacks), stacks, strict=True))
-    if isinstance(current, Mapping):
-        files = {name: tuple(stack.paths) for name, stack in current.items()}
-    else:
-        only = StackArgument(tuple(current), next(iter(given_names), ""))
-        files = {choose_stack_names([only])[0]: only.paths}
-    # The name of a single old file, such as `old.yml`, says nothing about the stack.
-    is_single_file = len(files) == len(old) == 1 and not os.path.isdir(filled[0].paths[0])
-    matched = dict(zip(files, old, strict=True)) if is_single_file else _match_stacks(old, files)
-    older, name_changes = {}, []
-    for name in files:
-        if name not in matched or not (paths := _drop_empty_files(old[matched[name]].paths)):
-            continue
-        older[name] = paths
-        is_certain = name in given_names and bool(old[matched[name]].name)
-        is_same_file = len(files) == 1 and paths[0].name == files[name][0].name
-        if name != matched[name] and (is_certain or not (is_single_file or is_same_file)):
-            name_changes.append(NameChange(matched[name], name, is_certain))
-    unmatched = _list_unmatched(old, matched.values())
-    if not isinstance(current, Mapping):
-        return OldStacks(next(iter(older.values()), ()), unmatched, name_changes)
-    named = {name: replace(current[name], paths=paths) for name, paths in older.items()}
-    return OldStacks(named, unmatched, name_changes)
+    selected = select_stacks(current, options)
+    if not isinstance(selected, Mapping):
+        return OldStacks(older[current[0].name].paths if older else (), unmatched, name_changes)
+    matched = {name: replace(selected[name], paths=stack.paths) for name, stack in older.items()}
+    return OldStacks(matched, unmatched, name_changes)
 
 
 def _match_stacks(
-    old: Mapping[str, StackArgument], current: Mapping[str, tuple[Path, ...]]
-) -> dict[str, str]:
-    """Map the names of current stacks to the names of their older versions."""
-    matched = _match_by_name(old, current)
-    spare = {
-        name: read_service_keys(stack.paths)
-        for name, stack in old.items()
-        if name not in matched.values()
-    }
-    added = {
-        name: read_service_keys(paths) for name, paths in current.items() if name not in matched
-    }
-    if len(spare) == len(added):
-        for name, old_name in list(zip(added, spare, strict=True)):
-            # A file without services is empty, or has an error that reading it will report.
-            if added[name] & spare[old_name] or not spare[old_name]:
-                matched[name] = old_name
-                del added[name], spare[old_name]
-    for name, services in added.items():
-        similar = [old_name for old_name in spare if spare[old_name] & services]
-        if len(similar) == 1 and sum(bool(spare[similar[0]] & own) for own in added.values()) == 1:
-            matched[name] = similar[0]
-    if len(old) != len(current):
-        _require_match(matched, old, list(current))
+    old: Sequence[StackArgument], current: Sequence[StackArgument]
+) -> dict[str, StackArgument]:
+    """Return the older version of each current stack that has one.
+
+    A stack with a new name would start with empty volumes, so it is matched by its services.
+    """
+    by_name, names = {stack.name: stack for stack in old}, {stack.name for stack in current}
+    spare = {stack: _read_service_keys(stack) for stack in old if stack.name not in names}
+    matched = {}
+    for stack in current:
+        if stack.name in by_name:
+            matched[stack.name] = by_name[stack.name]
+        elif spare:
+            services = _read_service_keys(stack)
+            common = {other: len(keys & services) for other, keys in spare.items()}
+            if common[closest := max(common, key=common.__getitem__)]:
+                matched[stack.name] = closest
+                del spare[closest]
     return matched
+
+
+def _read_service_keys(stack: StackArgument) -> set[str]:
+    files = (StackDocument(*read_text(path), client(NEWEST_CLIENT)).data for path in stack.paths)
+    sections = (file.get("services") for file in files if isinstance(file, Mapping))
+    return {key for section in sections if isinstance(section, Mapping) for key in section}
 
 
 def _drop_empty_files(paths: Sequence[Path]) -> tuple[Path, ...]:
     return tuple(path for path in paths if read_text(path)[0].strip())
 
 
-def _list_unmatched(old: Mapping[str, StackArgument], matched: Collection[str]) -> list[Path]:
-    return [
-        stack.paths[0]
-        for name, stack in old.items()
-        if name not in matched and _drop_empty_files(stack.paths)
-    ]
-
-
-def _match_by_name(
-    old: Mapping[str, StackArgument], current: Mapping[str, tuple[Path, ...]]
-) -> dict[str, str]:
-    """Match the stacks that have the same name, or whose files have."""
-    matched = {name: name for name in current if name in old}
-    # A current stack may be named by the user or after a network, and its old file may not be.
-    file_names = choose_stack_names([StackArgument(paths) for paths in current.values()])
-    for name, file_name in zip(current, file_names, strict=True):
-        if file_name in old and not old[file_name].name and file_name not in matched.values():
-            matched.setdefault(name, file_name)
-    return matched
-
-
-def _require_match(
-    matched: Collection[str], old: Collection[str], current: Collection[str]
-) -> None:
-    if not matched:
+def _require_files(stacks: Sequence[StackArgument], options: InputOptions) -> None:
+    paths = [path for stack in stacks for path in stack.paths]
+    if not paths:
+        raise ScenarioError("expected at least one stack file")
+    if not options.allow_outside_files:  # refuse links out of the project before anything is read
+        build_file_allowlist((), paths)
+    if directory := next(filter(os.path.isdir, paths), None):
         raise ScenarioError(
-            f"none of the older stacks ({', '.join(old)}) has the name of a current one "
-            f"({', '.join(current)}); name each, as in: --against {next(iter(current))}=FILE"
+            f"{directory} is a directory; give a stack file, or each of several as {_NAMED_FORM}"
         )
 
 
-def _expand_directories(
-    arguments: Sequence[StackArgument], options: InputOptions, warn: Warn
-) -> list[StackArgument]:
-    """Replace each directory by its stacks, and drop the stacks that are listed twice."""
-    stacks = []
-    for argument in arguments:
-        first = argument.paths[0]
-        if argument.paths[1:] or not os.path.isdir(first):
-            stacks.append(argument)
-            continue
-        files = find_stack_files(first, warn, allow_outside_files=options.allow_outside_files)
-        if argument.name and files[1:]:
-            raise ScenarioError(f"{first} contains several stacks, so it can't be given one name")
-        stacks += [StackArgument((file,), argument.name) for file in files]
-    if not stacks:
-        raise ScenarioError("expected at least one stack file")
-    if not options.allow_outside_files:  # refuse links out of the project before anything is read
-        build_file_allowlist((), [path for stack in stacks for path in stack.paths])
-    unique: dict[object, StackArgument] = {}
-    for stack in stacks:
-        unique.setdefault((stack.name, *map(real_path, stack.paths)), stack)
-    return list(unique.values())
+def _require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: bool) -> None:
+    names = [stack.name for stack in stacks]
+    for paths, name in stacks:
+        if not name and is_name_needed:
+            raise ScenarioError(
+                f"{paths[0]} needs a stack name, since there are several stacks; write "
+                f"{_NAMED_FORM}. To merge files into one stack, join them with a comma: a.yml,b.yml"
+            )
+        if name == "services":  # In a scenario, it would be taken for the key of an inline stack.
+            raise ScenarioError("the audit doesn't support the stack name 'services'")
+        if name and not STACK_NAME.fullmatch(name):
+            raise ScenarioError(f"'{name}' is not a stack name; use letters, digits, - and _")
+        if name and names.count(name) > 1:
+            raise ScenarioError(f"two stacks are named '{name}'; to merge files, write a.yml,b.yml")

@@ -23,7 +23,7 @@ from simswarm.swarm.base.errors import ScenarioError
 _TOP_KEY = re.compile(
     r"""(^|[{,])[ \t]*["']?(simswarm|services|networks|volumes)["']? *:""", re.MULTILINE
 )
-SERVICES_WITHOUT_COLON = re.compile(r"^services[ \t]*(#.*)?[\r\n]+ +\S", re.MULTILINE)
+_SERVICES_WITHOUT_COLON = re.compile(r"^services[ \t]*(#.*)?[\r\n]+ +\S", re.MULTILINE)
 """Matches a stack file whose key `services` lacks its colon."""
 
 
@@ -116,4 +116,4 @@ def _is_neither_stack_nor_scenario(file: str) -> bool:
         text, _ = read_text(Path(file))
     except ScenarioErrors:
         return False
-    return not (_TOP_KEY.search(text) or SERVICES_WITHOUT_COLON.search(text))
+    return not (_TOP_KEY.search(text) or _SERVICES_WITHOUT_COLON.search(text))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -18,20 +17,16 @@ from simswarm.analysis.audit.inputs.shared_files import (
     describe_shared_files,
     locate_referenced_files,
 )
-from simswarm.analysis.audit.inputs.stack_directory import list_yaml_files
-from simswarm.analysis.audit.inputs.stack_names import StackArgument
 from simswarm.analysis.audit.inputs.stack_selection import (
     OldStacks,
-    Warn,
+    StackArgument,
     select_old_stacks,
     select_stacks,
 )
 from simswarm.files.problems import Problem, ScenarioErrors
-from simswarm.files.userfiles import real_path
 from simswarm.scenario.text.files import SearchPaths
 from simswarm.swarm.base.errors import ScenarioError
 
-"""The beginning of the caveat that only names the old files."""
 _WAY_OUT = "to audit only the new version, omit --against"
 
 
@@ -49,28 +44,23 @@ def read_versions(
     arguments: Sequence[StackArgument],
     against: Sequence[StackArgument] | None,
     options: InputOptions,
-    warn: Warn,
 ) -> Versions:
     """Read the current stacks and, unless `against` is None, their older versions.
 
     Raises:
         ScenarioError: A file or a name is invalid, or a file is outside the project.
     """
-    stacks = select_stacks(arguments, options, warn)
+    stacks = select_stacks(arguments, options)
     files, old = list_files(stacks), None
     current = _add_given_name(read_audit_input(stacks, options), arguments)
-    current = replace(current, skipped_files=_list_skipped_files(arguments, files))
     current = _add_task_hosts(current, options, current.origins[0].given_name)
     current = name_misaddressed_networks(current, current.origins[0].given_name)
     if against is not None:
-        given_names = [argument.name for argument in arguments if argument.name]
         with _attribute_errors_to_old_version():
-            older = select_old_stacks(against, stacks, options, warn, given_names)
-        _reject_skipped_stacks(current.skipped_files, files, older)
+            older = select_old_stacks(against, arguments, options)
         renamed = {
             change.new if isinstance(stacks, Mapping) else "": change
             for change in older.name_changes
-            if change.is_certain
         }
         scope = list(_describe_scope(older, stacks))
         current = replace(current, comparison_scope=scope, renamed_stacks=renamed)
@@ -133,27 +123,6 @@ def _attribute_errors_to_old_version() -> Iterator[None]:
         raise ScenarioError(f"in the old version: {error.message}; {_WAY_OUT}") from None
 
 
-def _reject_skipped_stacks(skipped: Sequence[str], audited: Sequence[Path], old: OldStacks) -> None:
-    """Raise an error if a skipped file has the name of an old stack, which would seem removed."""
-    old_files = {file.stem: file for file in (*list_files(old.matched), *old.unmatched)}
-    audited_names = {file.stem for file in audited}
-    for file in map(Path, skipped):
-        if file.stem in old_files and file.stem not in audited_names:
-            raise ScenarioError(
-                f"{file} is not a stack file, but its old version {old_files[file.stem]} is; "
-                "restore its top-level 'services', or delete the file to remove the stack"
-            )
-
-
-def _list_skipped_files(arguments: Sequence[StackArgument], audited: Sequence[Path]) -> list[str]:
-    directories = [argument.paths[0] for argument in arguments if os.path.isdir(argument.paths[0])]
-    known = set(map(real_path, audited))
-    files = (
-        file for directory in dict.fromkeys(directories) for file in list_yaml_files(directory)
-    )
-    return [str(file) for file in files if real_path(file) not in known]
-
-
 def _describe_scope(old: OldStacks, current: StackPaths) -> Iterator[str]:
     if not old.matched:
         yield "no older version: all findings are new"
@@ -161,13 +130,7 @@ def _describe_scope(old: OldStacks, current: StackPaths) -> Iterator[str]:
         added = [name for name in current if name not in old.matched]
         yield from (f"no older version of {name}: all its findings are new" for name in added)
     for change in old.name_changes:
-        if change.is_certain:
-            yield f"assumed: the stack {change.old} is removed before {change.new} is deployed"
-        else:
-            yield (
-                f"assumed: {change.old} and {change.new} are deployed under one stack name; "
-                "under a new name, a stack gets new, empty volumes"
-            )
+        yield f"assumed: the stack {change.old} is removed before {change.new} is deployed"
     if old.unmatched:
         files = ", ".join(map(str, old.unmatched))
         yield f"old stacks without a new version, so not audited: {files}"

@@ -8,8 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from simswarm.analysis.audit.fixes.changes import Changes
 from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND, Pin
-from simswarm.analysis.audit.inputs.origin import StackOrigin, is_older_format
-from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
+from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER, StackOrigin, is_older_format
 from simswarm.analysis.audit.report import Report
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_flow_style, format_scalar

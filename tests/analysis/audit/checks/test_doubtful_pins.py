@@ -11,7 +11,7 @@ import simswarm
 from simswarm.analysis.audit.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
-from simswarm.analysis.audit.inputs.stack_names import StackArgument
+from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
@@ -43,7 +43,7 @@ def on(constraint: str) -> dict:
 
 
 def list_doubts(file: Path, options: InputOptions, name: str = "") -> list[str]:
-    versions = read_versions([StackArgument((file,), name)], None, options, pytest.fail)
+    versions = read_versions([StackArgument((file,), name)], None, options)
     return list(describe_doubtful_pins(build_setup(versions.current), ()))
 
 

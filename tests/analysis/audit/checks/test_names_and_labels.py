@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import pytest
+from simswarm.analysis.audit.checks.route_labels import (
+    describe_port_changes,
+    describe_router_conflicts,
+)
 
 import simswarm
 from simswarm.analysis.audit.assumptions import list_host_assumptions
 from simswarm.analysis.audit.checks.host_names import check_lost_hosts, describe_ambiguous_hosts
 from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
-from simswarm.analysis.audit.checks.route_labels import (
-    describe_port_changes,
-    describe_router_conflicts,
-)
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.experiments.transition import pair_services, plan_transition
 from simswarm.analysis.audit.fixes.releases import propose_release_fix
 from simswarm.analysis.audit.inputs.options import InputOptions
-from simswarm.analysis.audit.inputs.override_header import OVERRIDE_HEADER
+from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.inputs.stack_names import StackArgument
+from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.page.table import render_table
 from tests.analysis.audit.audited import audited
@@ -96,7 +96,7 @@ def test_a_name_that_two_stacks_share_is_not_checked(tmp_path, host, network, co
         for name, services in stacks.items()
     ]
     arguments = [StackArgument((file,), file.stem) for file in files]
-    setup = build_setup(read_versions(arguments, None, InputOptions(), print).current)
+    setup = build_setup(read_versions(arguments, None, InputOptions()).current)
     assert len(list(describe_ambiguous_hosts(setup))) == count
 
 

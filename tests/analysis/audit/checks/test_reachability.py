@@ -15,7 +15,7 @@ from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
-from simswarm.analysis.audit.inputs.stack_names import StackArgument
+from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.services import Services
@@ -141,7 +141,7 @@ def set_up_as_shop(folder, services, **scenario):
     set_up(folder, services, **scenario)
     options = InputOptions(on=folder / "on.yaml" if scenario else None)
     arguments = [StackArgument((folder / "stack.yml",), "shop")]
-    return build_setup(read_versions(arguments, None, options, print).current)
+    return build_setup(read_versions(arguments, None, options).current)
 
 
 @pytest.mark.parametrize(
