@@ -44,15 +44,6 @@ class Cell(NamedTuple):
     """True if no manager is left to replace the task. With a quorum, it still might not fit."""
 
 
-class RoutineAssumption(NamedTuple):
-    """An assumption that nearly every audit makes."""
-
-    summary: str
-    """A few words for the default report."""
-    text: str
-    """The complete assumption, with the setting that overrides it."""
-
-
 @dataclass(frozen=True)
 class Entry:
     """A finding in a report, with its fix or advice."""
@@ -104,9 +95,9 @@ class Report:
     entries: tuple[Entry, ...]
     """The findings with their fixes, worst first."""
     input_assumptions: tuple[str, ...]
-    """The assumptions about this stack and its cluster."""
-    routine_assumptions: tuple[RoutineAssumption, ...]
-    """The assumptions of nearly every audit: external objects exist, programs behave as usual."""
+    """The assumptions about the cluster and the missing input."""
+    routine_assumptions: tuple[str, ...]
+    """The general assumptions, which are the same for every audit."""
     unchecked: tuple[str, ...]
     """The services and experiments without a result, each with the reason."""
     effects: Mapping[str, Mapping[str, Cell]]
@@ -136,8 +127,7 @@ class Report:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """All assumptions of the audit."""
-        routine = (assumption.text for assumption in self.routine_assumptions)
-        return (*self.verdict_notes, *self.input_assumptions, *routine)
+        return (*self.verdict_notes, *self.input_assumptions, *self.routine_assumptions)
 
     @property
     def findings(self) -> list[Finding]:

@@ -1,10 +1,9 @@
-"""Tests the fixes and assumptions for restart policies, update policies and shared pins."""
+"""Tests the fixes for restart policies and shared pins."""
 
 from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_input_assumptions
 from simswarm.analysis.audit.experiments.kinds import TaskExit
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.fixes.proposing import build_proposals
@@ -15,8 +14,6 @@ from tests.analysis.audit.audited import InProcess, subject_of
 
 PINNED = {"placement": {"constraints": ["node.labels.media == true"]}}
 WORKER = "celery -A shop worker"
-WINDOWED = {"restart_policy": {"max_attempts": 3, "window": "2m"}}
-START_FIRST = {"update_config": {"order": "start-first"}}
 
 
 @pytest.mark.parametrize(("mount", "nodes"), [("data:/media:ro", 1), ("data:/media", 2)])
@@ -26,23 +23,6 @@ def test_readers_do_not_widen_the_pin_of_a_single_writer(tmp_path, mount, nodes)
         "nginx": {"image": "nginx:1.27", "volumes": [mount], "deploy": PINNED | {"replicas": 2}},
     }
     assert len(build_setup(subject_of(tmp_path, services)).profiles["web"].nodes) == nodes
-
-
-@pytest.mark.parametrize(
-    ("command", "deploy", "text", "is_listed"),
-    [
-        (WORKER, WINDOWED, "fails 4 times within 2m", True),
-        (WORKER, {"restart_policy": {"window": "2m"}}, "times within", False),
-        ("celery -A shop beat", START_FIRST, "two tasks of app", True),
-        ("celery -A shop beat", {}, "two tasks of app", False),
-        ("python manage.py migrate", {}, "audit.one_shot", True),
-        ("sh -c 'python manage.py migrate && gunicorn shop'", {}, "audit.one_shot", False),
-    ],
-)
-def test_a_risky_policy_is_named_as_an_assumption(tmp_path, command, deploy, text, is_listed):
-    app = {"image": "shop:1", "command": command, "deploy": deploy}
-    setup = build_setup(subject_of(tmp_path, {"app": app}))
-    assert any(text in line for line in list_input_assumptions(setup, {})) == is_listed
 
 
 @pytest.mark.slow

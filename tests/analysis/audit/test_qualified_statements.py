@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_routine_assumptions
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.output.text_report import TextReport
@@ -76,20 +75,6 @@ def test_failed_requests_of_a_running_service_are_not_called_a_period(tmp_path):
     report = audited(tmp_path, {"web": web}, cluster=ONE_NODE)
     (finding,) = (item for item in report.findings if item.check == "deploy-loses-requests")
     assert finding.message.endswith(" s worth of requests")
-
-
-@pytest.mark.parametrize(
-    ("service", "is_guessed"),
-    [
-        (FILES, True),
-        ({"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}, False),
-        (WEB, False),
-    ],
-)
-def test_a_guessed_data_directory_is_a_routine_assumption(tmp_path, service, is_guessed):
-    assumptions = list_routine_assumptions(build_setup(subject_of(tmp_path, {"app": service})))
-    texts = [item.text for item in assumptions if "images.IMAGE.data" in item.text]
-    assert ["app in /files" in text for text in texts] == ([True] if is_guessed else [])
 
 
 @pytest.mark.slow

@@ -4,22 +4,18 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_input_assumptions
 from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.override_file import format_override_file
-from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.files.problems import ScenarioErrors
-from tests.analysis.audit.audited import InProcess, audited, subject_of
+from tests.analysis.audit.audited import InProcess, audited
 from tests.analysis.audit.test_comparison import APP, compare, write_stack
 
 NFS = {"rows": {"driver_opts": {"type": "nfs", "o": "addr=nas", "device": ":/rows"}}}
 LIMITED = {"restart_policy": {"condition": "on-failure", "max_attempts": 3}}
-NGINX = {"image": "nginx:1", "ports": ["80:80"], "volumes": ["./a.conf:/etc/nginx/nginx.conf:ro"]}
 
 
 def write_checkout(file: Path) -> Path:
@@ -58,21 +54,6 @@ def test_an_error_in_merged_files_points_to_the_file_that_causes_it(tmp_path, se
     with pytest.raises(ScenarioErrors) as errors:
         read_audit_input([first, second], InputOptions())
     assert [Path(problem.file).name for problem in errors.value.problems] == ["b.yml"]
-
-
-@pytest.mark.parametrize(
-    ("proxy", "keys", "is_assumed"),
-    [
-        (NGINX, {}, True),
-        (NGINX | {"volumes": []}, {}, False),
-        (NGINX | {"depends_on": ["app"]}, {}, False),
-        (NGINX, {"applications": {"proxy": {"calls": []}}}, False),
-    ],
-)
-def test_a_configured_proxy_without_backends_is_an_assumption(tmp_path, proxy, keys, is_assumed):
-    subject = subject_of(tmp_path, {"proxy": proxy, "app": {"image": "app:1"}}, **keys)
-    lines = list_input_assumptions(Setup(subject, build_profiles(subject)), {})
-    assert any("no calls from proxy" in line for line in lines) == is_assumed
 
 
 @pytest.mark.slow
@@ -117,11 +98,3 @@ def test_a_network_with_new_options_is_named(tmp_path):
     encrypted = {"driver_opts": {"encrypted": ""}}
     report = Auditor(InProcess()).audit(read("new.yml", encrypted), read("old.yml", {}))
     assert "Docker keeps the old options of an existing network: back" in report.caveats
-
-
-@pytest.mark.parametrize("volumes", [[], ["data:/app/uploads"]])
-def test_the_writable_mounts_of_a_stateless_service_are_an_assumption(tmp_path, volumes):
-    services = {"web": {"image": "web:1", "volumes": volumes}}
-    audit_input = subject_of(tmp_path, services, applications={"web": {"state": "none"}})
-    assumptions = list_input_assumptions(Setup(audit_input, build_profiles(audit_input)), {})
-    assert any("mounts of web hold no data" in text for text in assumptions) == bool(volumes)

@@ -220,12 +220,10 @@ class TextReport:
             yield from self._wrap("not checked  ", reason)
 
     def _list_main_assumptions(self) -> Iterator[str]:
-        """Yield the assumptions about the input. Name the others for a pass, or else count them."""
+        """Yield the assumptions about the input, and count the others."""
         yield from self.report.input_assumptions
         others = self.report.routine_assumptions
-        if others and self.summary.verdict == "pass":
-            yield f"{_join_unique(other.summary for other in others)} (details: -v)"
-        elif others:
+        if others:
             yield f"-v lists {plural(len(others), 'further assumption')}"
 
     def _list_routes(self) -> Iterator[str]:

@@ -6,8 +6,6 @@ would be blamed on the injected fault.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import MemoryLeak
@@ -47,11 +45,3 @@ def select_memory_usage(audit_input: AuditInput) -> dict[str, int]:
         if (peak := get_peak_memory(scenario, spec))
         and (has_sizes or 0 < spec.task.limits.memory_bytes < peak)
     }
-
-
-def list_memory_assumptions(audit_input: AuditInput) -> Iterator[str]:
-    """Yield an assumption if memory usage is declared, but the size of a node is not."""
-    scenario = audit_input.scenario
-    has_usage = any(get_peak_memory(scenario, spec) for spec in scenario.services)
-    if has_usage and len(find_known_node_sizes(audit_input)) < len(scenario.cluster.machines):
-        yield "nodes of unknown size have enough memory for their tasks (cluster.node.memory)"

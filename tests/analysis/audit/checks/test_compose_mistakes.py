@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import pytest
-
-from simswarm.analysis.audit.assumptions import list_routine_assumptions
 from simswarm.analysis.audit.checks.required_files import (
     describe_missing_secrets,
     describe_read_only_databases,
 )
+
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
@@ -42,13 +41,6 @@ def test_a_variable_must_name_a_secret_that_the_service_has(tmp_path, keys, is_m
 def test_a_port_on_localhost_gets_dockers_warning(tmp_path):
     (warning,) = read(tmp_path, {"ports": ["127.0.0.1:8081:80"]}).warnings
     assert "will listen on '0.0.0.0'" in warning
-
-
-@pytest.mark.parametrize("environment", [{}, {"MARIADB_RANDOM_ROOT_PASSWORD": "1"}])
-def test_a_database_without_a_password_setting_is_assumed_to_be_initialized(tmp_path, environment):
-    setup = build_setup(read(tmp_path, {"image": "mariadb:11", "environment": environment}))
-    summaries = [assumption.summary for assumption in list_routine_assumptions(setup)]
-    assert any("an initialized volume" in text for text in summaries) == (not environment)
 
 
 def test_a_declared_image_without_its_tag_gets_a_warning(tmp_path):

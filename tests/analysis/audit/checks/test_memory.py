@@ -8,7 +8,6 @@ from simswarm.analysis.audit.checks.memory import list_memory_tests, may_run_out
 from simswarm.analysis.audit.experiments.kinds import Crash, MemoryTest, Patch, Release
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
-from simswarm.analysis.audit.services.memory_usage import list_memory_assumptions
 from tests.analysis.audit.audited import audited
 from tests.analysis.audit.probed import run_experiments, set_up
 
@@ -35,12 +34,6 @@ def uses(memory):
 )
 def test_no_experiment_runs_on_assumed_sizes_or_if_everything_fits(tmp_path, scenario):
     assert not may_run_out_of_memory(set_up(tmp_path, app(), **scenario))
-
-
-@pytest.mark.parametrize(("cluster", "count"), [(THREE_NODES, 1), (SMALL_NODES, 0)])
-def test_an_unknown_node_size_is_listed_as_an_assumption(tmp_path, cluster, count):
-    setup = set_up(tmp_path, app(), images=uses("3g"), cluster=cluster)
-    assert len(list(list_memory_assumptions(setup.audit_input))) == count
 
 
 @pytest.mark.slow

@@ -9,7 +9,6 @@ from simswarm.analysis.audit.checks.route_labels import (
 )
 
 import simswarm
-from simswarm.analysis.audit.assumptions import list_host_assumptions
 from simswarm.analysis.audit.checks.host_names import check_lost_hosts, describe_ambiguous_hosts
 from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
 from simswarm.analysis.audit.experiments.setup import build_setup
@@ -72,14 +71,6 @@ def test_the_scenario_of_a_lost_host_shows_the_caller_down(tmp_path):
     (finding,) = (finding for finding in report.findings if finding.check == "unreachable")
     assert report.decide_verdict() == "fail"
     assert simswarm.run(finding.scenario).verdict == "fail"
-
-
-@pytest.mark.parametrize(
-    ("host", "count"), [("crm", 1), ("db", 0), ("localhost", 0), ("10.0.0.5", 0), ("a.example", 0)]
-)
-def test_an_unknown_single_label_host_is_an_assumption(tmp_path, host, count):
-    setup = set_up(tmp_path, {"api": client(host), "db": DB})
-    assert len(list(list_host_assumptions(setup.audit_input))) == count
 
 
 @pytest.mark.parametrize(

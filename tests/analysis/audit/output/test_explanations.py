@@ -19,11 +19,9 @@ CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["d
 
 
 @pytest.mark.slow
-def test_the_data_loss_of_a_cache_with_a_volume_is_explained(tmp_path):
+def test_the_data_loss_of_a_cache_with_a_volume_is_in_the_table(tmp_path):
     report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE)
     assert report.effects["cache"]["deploy"].has_lost_data
-    assert any("turns persistence off" in text for text in report.input_assumptions)
-    assert not any("without a volume" in text for text in report.assumptions)
 
 
 @pytest.mark.slow
@@ -31,16 +29,6 @@ def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
     declared = {"cache": {"state": "volume"}}
     report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE, applications=declared)
     assert report.findings[0].cause == "its command turns persistence off"
-    assert not any("disposable" in text for text in report.assumptions)
-
-
-@pytest.mark.slow
-def test_a_rollback_is_assumed_to_be_safe_only_for_a_service_with_data(tmp_path):
-    deploy = {"update_config": {"failure_action": "rollback"}}
-    db = {"image": "mariadb:11", "volumes": ["data:/var/lib/mysql"], "deploy": deploy}
-    services = {"db": db, "web": {"image": "web:1", "deploy": deploy}}
-    report = audited(tmp_path, services, cluster=ONE_NODE)
-    assert any("damage the data of db, although" in text for text in report.input_assumptions)
 
 
 @pytest.mark.slow

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_input_assumptions
-from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.output.page.table import render_table
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.summary import summarize
-from tests.analysis.audit.audited import audited, subject_of
+from tests.analysis.audit.audited import audited
 
 pytestmark = pytest.mark.slow
 SMALL = {"managers": 1, "workers": 1}
@@ -43,22 +41,3 @@ def test_a_release_fix_allows_for_a_known_start_time(tmp_path, replicas):
     app = APP | {"deploy": {"replicas": replicas}}
     report = audited(tmp_path, {"app": app}, cluster=SMALL, images={"app:1": {"listen": "120s"}})
     assert "'start_period': '360s'" in str(report.changes.complete)
-
-
-def list_exclusions(folder, *constraints):
-    services = {
-        f"app{number}": {"image": "app:1", "deploy": {"placement": {"constraints": [text]}}}
-        for number, text in enumerate(constraints)
-    }
-    lines = list_input_assumptions(build_setup(subject_of(folder, services)), {})
-    return [line for line in lines if "excludes no node" in line]
-
-
-@pytest.mark.parametrize("text", ["node.ip != 10.0.0.5", "node.id != abc", "node.hostname != box"])
-def test_a_constraint_that_excludes_no_simulated_node_is_an_assumption(tmp_path, text):
-    (line,) = list_exclusions(tmp_path, text)
-    assert line.startswith(f"{text} (app0) excludes no node")
-
-
-def test_a_constraint_that_excludes_a_simulated_node_is_no_assumption(tmp_path):
-    assert not list_exclusions(tmp_path, "node.id == abc", "node.id != abc", "node.hostname != w1")

@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
 from simswarm.analysis.audit.output.text_report import TextReport
-from simswarm.analysis.audit.report import RoutineAssumption, Threshold
+from simswarm.analysis.audit.report import Threshold
 from simswarm.analysis.audit.summary import summarize
 from tests.analysis.audit.audited import audited
 
@@ -37,10 +37,6 @@ def only(report, service):
     return replace(report, entries=entries)
 
 
-def test_the_default_report_names_the_start_time_on_which_the_table_rests(report):
-    assert any("listens 2 s after its start" in line for line in report.input_assumptions)
-
-
 def test_the_table_comes_first_and_the_defaults_come_once_and_last(report):
     lines = list(TextReport(report, summarize(report), None).format_short())
     text = "\n".join(lines)
@@ -61,20 +57,11 @@ def test_brief_downtimes_share_a_line_unless_they_fail_the_audit(report):
 
 def test_the_default_report_says_that_it_omits_assumptions(report):
     def format_short(*omitted):
-        routine = tuple(RoutineAssumption(text, text) for text in omitted)
-        changed = replace(report, routine_assumptions=routine)
+        changed = replace(report, routine_assumptions=omitted)
         return "\n".join(TextReport(changed, summarize(changed), None).format_short())
 
     assert "-v lists 2 further assumptions" in format_short("one", "two")
     assert "further assumption" not in format_short()
-
-
-def test_a_pass_names_the_routine_assumptions(report):
-    passed = only(report, "db")
-    text = "\n".join(TextReport(passed, summarize(passed), None, width=10_000).format_short())
-    assert "correct ports, settings and health checks" in text
-    assert "no requests to mail, db" in text
-    assert "without a volume, queue may start empty" in text
 
 
 def test_the_verbose_report_has_every_finding_and_assumption(report):

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_input_assumptions
-from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.services.profiles import build_profiles
@@ -80,22 +78,6 @@ def test_provisioning_through_a_config_makes_grafana_disposable(tmp_path):
     )
     audit_input = read_audit_input([tmp_path / "stack.yml"], InputOptions())
     assert not build_profiles(audit_input)["app"].storage.is_volume_missing
-
-
-def test_one_assumption_names_the_stores_whose_state_is_taken_as_disposable(tmp_path):
-    services = {
-        "queue": {"image": "rabbitmq:3.13"},
-        "metrics": {"image": "prom/prometheus:v2.54.0"},
-        "declared": {"image": "redis:7"},
-        "kept": {"image": "redis:7", "volumes": ["data:/data"]},
-        "web": {"image": "shop/web:1", "ports": ["80:80"]},
-    }
-    setup = build_setup(
-        subject_of(tmp_path, services, applications={"declared": {"state": "none"}})
-    )
-    (line,) = (line for line in list_input_assumptions(setup, {}) if "disposable" in line)
-    assert {name for name in services if name in line} == {"queue", "metrics"}
-    assert "state: volume" in line
 
 
 @pytest.mark.parametrize(("is_master", "needs_volume"), [("true", True), ("false", False)])

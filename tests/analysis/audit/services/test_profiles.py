@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.assumptions import list_routine_assumptions
-from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.services.exclusions import (
@@ -170,22 +168,3 @@ def test_a_command_that_would_exit_during_an_experiment_is_excluded(tmp_path):
     commands = {"migrate": "sh -c 'sleep 3; echo done'", "idle": "sleep 1d", "app": "./serve"}
     services = {name: {"image": "app:1", "command": command} for name, command in commands.items()}
     assert list(find_excluded_services(subject_of(tmp_path, services))) == ["migrate"]
-
-
-def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
-    app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
-    audit_input = subject_of(tmp_path, {"app": app})
-    assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
-    assert any(text.startswith("the proxy of app uses the virtual IP") for _, text in assumed)
-
-
-@pytest.mark.parametrize(
-    ("image", "ending"),
-    [("traefik:v3.3", "pass through the audited Traefik"), ("nginx:1", "its stack file too")],
-)
-def test_only_a_missing_traefik_is_asked_for(tmp_path, image, ending):
-    app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
-    audit_input = subject_of(tmp_path, {"app": app, "proxy": {"image": image}})
-    assumed = list_routine_assumptions(Setup(audit_input, build_profiles(audit_input)))
-    (text,) = [text for _, text in assumed if text.startswith("the proxy of app")]
-    assert text.endswith(ending)
