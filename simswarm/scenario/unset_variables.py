@@ -16,8 +16,6 @@ class Effect(Enum):
     """Only a name, a number or a text, for which a placeholder serves as well."""
     SETTING = auto()
     """The value of a setting, which is omitted."""
-    NETWORK = auto()
-    """The name of a network, which decides whether services can reach each other."""
     IMAGE = auto()
     """The program that a service runs."""
     MOUNT = auto()
@@ -34,6 +32,8 @@ class UnsetVariable(NamedTuple):
     service: str | None = None
     keys: Keys = ()
     """The path of the use below the service, without list indexes."""
+    constraint: str = ""
+    """With `Effect.CONSTRAINT`, the constraint with its placeholder."""
 
 
 FillVariables = Callable[

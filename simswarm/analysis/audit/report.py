@@ -245,8 +245,7 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
         cell = table[name].pop(column, None)
         if cell is not None and (cell.seconds or cell.has_lost_data):
             table[name][column] = cell._replace(is_lower_bound=cell.seconds < INDEFINITE)
-    unchecked = setup.audit_input.missing.unchecked_services
-    return {name: cells for name, cells in table.items() if name not in unchecked}
+    return table
 
 
 def describe_hidden_downtimes(report: Report) -> str:

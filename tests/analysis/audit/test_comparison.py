@@ -116,13 +116,20 @@ def test_only_a_changed_acceptance_covers_a_loss_in_the_deploy(tmp_path, reason)
 
 
 @pytest.mark.slow
-def test_a_service_that_was_not_audited_in_the_old_stack_is_named(tmp_path):
-    report = compare(tmp_path, {"db": PINNED | {"volumes": ["${DATA}:/data"]}}, {"db": PINNED})
-    assert any("not audited in the old stack" in caveat for caveat in report.caveats)
-    assert [line.split(" in ")[0] for line in report.unchecked] == ["whether db keeps its data"]
+def test_a_volume_that_replaces_a_directory_from_a_variable_starts_empty(tmp_path):
+    report = compare(
+        tmp_path, {"db": PINNED | {"volumes": ["$DATA:/var/lib/postgresql/data"]}}, {"db": PINNED}
+    )
+    assert (list_new_checks(report), report.unchecked) == (["data-left-behind"], ())
 
 
 STOPPED = DB | {"deploy": {"replicas": 0}}
+
+
+@pytest.mark.slow
+def test_a_service_that_was_not_audited_in_the_old_stack_is_named(tmp_path):
+    report = compare(tmp_path, {"db": STOPPED}, {"db": PINNED})
+    assert any("not audited in the old stack" in caveat for caveat in report.caveats)
 
 
 @pytest.mark.parametrize(

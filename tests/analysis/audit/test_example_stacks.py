@@ -31,6 +31,7 @@ EXPECTED = {
     "fresh-clone.yml": Expected(1, ("broken-release",), ("unset",)),
     "hidden-state.yml": Expected(1, ("data-left-behind",), ("replicas", "start-first")),
     "host-port.yml": Expected(1, ("moving-address", "broken-release"), ("replicas", "start-first")),
+    "image-variable.yml": Expected(1, ("data-left-behind",), ("unset",)),
     "long-image-name.yml": Expected(1, ("broken-release",)),
     "needs-manager.yml": Expected(1, ("needs-manager",)),
     "no-common-network.yml": Expected(1, ("unreachable",)),

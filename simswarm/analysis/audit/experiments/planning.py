@@ -64,8 +64,6 @@ def list_experiments(setup: Setup) -> list[Experiment]:
     """Return the experiments that need no earlier results, longest-running first."""
     experiments: list[Experiment] = [Patch()]
     for name, profile in setup.profiles.items():
-        if name in setup.audit_input.missing.unchecked_services:
-            continue
         experiments += [Release(name, "broken"), Release(name, "good")]
         if _may_get_stuck_on_one_node(setup, profile):
             experiments.append(Release(name, "one-node"))

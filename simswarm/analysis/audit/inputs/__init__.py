@@ -7,6 +7,7 @@ stack_selection.py       turns arguments into stacks, and matches their older ve
 stack_sharing.py         what several stacks get from each other
 declarations.py          what a stack file declares for the audit
 missing_input.py         the variables and files that a stack lacks, with placeholders.py
+unset_constraints.py     fits the placeholders in constraints to a known cluster
 assumed_cluster.py       the nodes that the user has not described, with cluster_settings.py
 constraint_mistakes.py   the constraints that no node can satisfy
 inspected_images.py      the settings of images on the local engine, with image_inspection.py

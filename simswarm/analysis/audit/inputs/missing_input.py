@@ -1,52 +1,33 @@
-"""Describes the variables and files that a stack lacks, and what an audit can't conclude then.
+"""Describes the variables and files that a stack lacks, and what an audit assumes instead.
 
-`placeholders.py` chooses the placeholders. A service whose image, mount or
-constraint is unknown still takes part in the experiments, because other services may depend on it,
-but nothing is reported about it.
+`placeholders.py` chooses the placeholders.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 
 from simswarm.docker.compose.loader import FileKind
 from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.scenario.loading.stack_files import LoadedStack
-from simswarm.scenario.model.audit import Check
 from simswarm.scenario.secrets_configs import MissingFile
 from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
 
-_UNKNOWN_PARTS = {Effect.IMAGE: "image", Effect.MOUNT: "mounts", Effect.CONSTRAINT: "constraints"}
-_RELEASE_CHECKS: tuple[Check, ...] = ("broken-release", "deploy-loses-requests")
-_REPLICA_CHECKS: tuple[Check, ...] = (
-    *_RELEASE_CHECKS,
-    "single-replica",
-    "patching",
-    "moving-address",
-)
-_DECISIVE_SETTINGS: Mapping[Keys, tuple[Check, ...]] = {
-    ("deploy", "mode"): (*_REPLICA_CHECKS, "data-left-behind", "single-node"),
-    ("deploy", "replicas"): _REPLICA_CHECKS,
-    ("deploy", "update_config", "order"): _RELEASE_CHECKS,
-    ("deploy", "update_config", "failure_action"): ("broken-release",),
-    ("deploy", "update_config", "monitor"): ("broken-release",),
-    ("deploy", "update_config"): (),
-    ("deploy", "restart_policy", "window"): ("never-restarted",),
-    ("deploy", "restart_policy"): (),
-    ("deploy", "placement"): ("quorum", "single-zone"),
-    ("deploy", "resources", "reservations"): (),
-    ("healthcheck",): ("slow-start",),
-    ("stop_grace_period",): ("stop-timeout",),
-    ("command",): (),
-    ("entrypoint",): (),
+_ASSUMPTIONS = {
+    Effect.IMAGE: "an image from an unset variable is an unknown image",
+    Effect.MOUNT: "a mount from an unset variable keeps its data on the task's node",
+    Effect.CONSTRAINT: "a constraint with an unset variable names an existing host or label",
 }
-"""The settings whose real value could lead to other findings than Docker's default does, each with
-the checks that may report the default although the real value is fine.
-"""
+_DECISIVE_SETTINGS: tuple[Keys, ...] = (
+    *(("deploy", key) for key in ("mode", "replicas", "update_config", "restart_policy")),
+    ("deploy", "placement"),
+    ("deploy", "resources", "reservations"),
+    *((key,) for key in ("healthcheck", "stop_grace_period", "command", "entrypoint")),
+)
+"""The settings whose real value could lead to other findings than Docker's default does."""
 
 
 @dataclass(frozen=True)
@@ -58,50 +39,22 @@ class MissingInput:
     dotenv: Path | None = None
     """A `.env` file next to the stack. Like `docker stack deploy`, the audit doesn't read it."""
 
-    @cached_property
-    def unchecked_services(self) -> dict[str, list[UnsetVariable]]:
-        """The services that can't be checked, each with the uses of variables that prevent it."""
-        services: dict[str, list[UnsetVariable]] = {}
-        for use in self.variables:
-            if use.effect in _UNKNOWN_PARTS and use.service is not None:
-                services.setdefault(use.service, []).append(use)
-        return services
-
-    def find_deciding_variable(self, check: Check, service: str | None) -> str | None:
-        """Return an unset variable with whose real value a finding might not exist."""
-        if check == "unreachable":  # The variable may be at either end of the call.
-            return next((use.name for use in self.variables if use.effect is Effect.NETWORK), None)
-        for use in self._list_decisive_settings({service}):
-            for keys, checks in _DECISIVE_SETTINGS.items():
-                if check in checks and _starts_with(use.keys, keys):
-                    return use.name
-        return None
-
     def find_variable_blocking_fix(self, services: Collection[str]) -> str | None:
         """Return an unset variable without which a change to `services` can't be trusted.
 
         For example, a pin that suits one replica is harmful to three.
         """
         uses = self._list_decisive_settings(services)
-        uses += [use for name in services for use in self.unchecked_services.get(name, ())]
         return uses[0].name if uses else None
-
-    def describe_unchecked(self, services: Collection[str]) -> Iterator[str]:
-        """Yield why some of `services` can't be checked. Those with one reason share a line."""
-        by_reason: dict[str, list[str]] = {}
-        for service, uses in self.unchecked_services.items():
-            if service in services:
-                parts = " and ".join(dict.fromkeys(_UNKNOWN_PARTS[use.effect] for use in uses))
-                reason = f"{parts} can't be known without {_join(use.name for use in uses)}"
-                by_reason.setdefault(reason, []).append(service)
-        for reason, names in by_reason.items():
-            yield f"{', '.join(names)}, since the {reason}; {self.hint}"
 
     def list_assumptions(self) -> Iterator[str]:
         """Yield the placeholders, except those for env files, which `list_caveats` names."""
         if self.variables:
             names = _join(use.name for use in self.variables)
             yield f"placeholders for unset variables: {names}; {self.hint}"
+        for effect, assumption in _ASSUMPTIONS.items():
+            if names := _join(use.name for use in self.variables if use.effect is effect):
+                yield f"{assumption}: {names}"
         kinds: tuple[FileKind, ...] = ("secret", "config")
         for kind in kinds:
             if paths := self._join_paths(kind):
@@ -122,7 +75,7 @@ class MissingInput:
             return "pass --env NAME=VALUE or --env-file"
         return f"pass --env NAME=VALUE or --env-file {self.dotenv}"
 
-    def _list_decisive_settings(self, services: Collection[str | None]) -> list[UnsetVariable]:
+    def _list_decisive_settings(self, services: Collection[str]) -> list[UnsetVariable]:
         return [
             use
             for use in self.variables

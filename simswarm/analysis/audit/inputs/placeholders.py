@@ -3,6 +3,10 @@
 Each use of a variable is replaced on its own, with something that is valid in its position:
 
 - In text, such as a label or a name, `${DOMAIN}` becomes `unset-domain`.
+- In an image, it makes the image an unknown one.
+- In the source of a mount, it makes the source a node-local directory, unless it completes the name
+  of a declared volume.
+- In a constraint, it stands for a host name or the value of a label.
 - In a port, the variable becomes a number.
 - Any other setting is omitted, so that Docker's default applies.
 
@@ -15,12 +19,20 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from enum import Enum, auto
 from typing import Any
 
-from simswarm.docker.compose.variables import list_unset_variables, replace_unset_variables
+from simswarm.docker.compose.model import StackRefusal
+from simswarm.docker.compose.variables import (
+    interpolate,
+    list_unset_variables,
+    replace_unset_variables,
+)
 from simswarm.docker.compose.yaml import NonStringKeyMapping
+from simswarm.scenario.mount_contents import classify_path
 from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
+from simswarm.swarm.model.constraints import parse_label_key
 
 _PREFIX = "unset-"
 _MAX_NAME_LENGTH = 18
@@ -34,6 +46,7 @@ _TEXT_KEYS = (
 _INDIVISIBLE_KEYS = ("ulimits", "preferences", "generic_resources", "credential_spec", "ipam")
 """The keys whose values are invalid without one of their parts."""
 _REGISTRY_VARIABLE = re.compile("REGISTRY|MIRROR|PROXY", re.IGNORECASE)
+_MACHINE_KEYS = ("node.hostname", "node.id", "node.ip")
 _LOCAL_NETWORKS = ("host", "bridge", "none")
 _GAP = "\0"
 """Marks the position of an unset variable in a string."""
@@ -64,6 +77,11 @@ def _format_placeholder(variable: str) -> str:
     if not 0 < len(name) <= _MAX_NAME_LENGTH:
         name = f"{name[:9]}{zlib.crc32(variable.encode()):08x}"
     return _PREFIX + name
+
+
+def _format_directory(variable: str) -> str:
+    # In capitals, a name such as NFS_DIR isn't taken for evidence of shared storage.
+    return _PREFIX + variable.upper()
 
 
 def _choose_port(name: str) -> int:
@@ -107,20 +125,18 @@ class _Filler:
             for name, network in _list_entries(contents, "networks")
             if network.get("name", name) not in _LOCAL_NETWORKS
         ]
-        self._unlocated_volumes = {
-            name: variables
-            for name, volume in _list_entries(contents, "volumes")
-            if (variables := self._list_location_variables(volume))
-        }
-        """The volumes whose location is unknown, each with the unset variables that decide it."""
+        volumes = _list_entries(contents, "volumes")
+        self._volumes = [str(name) for name, _ in volumes]
+        self._untyped_volumes = {name for name, volume in volumes if self._is_type_unset(volume)}
 
     def fill(self, value: Any, path: Keys) -> Any:
         """Return a copy of the value at `path` without unset variables, or `_Omitted.VALUE`."""
         match path, value:
             case ("services", _, "volumes"), list():
-                return [mount for mount in value if self._is_mount_known(mount, path)]
-            case ("volumes", name, "driver" | "driver_opts"), _ if name in self._unlocated_volumes:
-                return self._omit(value, path)
+                mounts = (self._fill_mount(mount, path) for mount in value)
+                return [mount for mount in mounts if mount is not _Omitted.VALUE]
+            case ("volumes", name, "driver" | "driver_opts"), _ if name in self._untyped_volumes:
+                return self._omit(value, path, Effect.MOUNT)
             case _ if len(path) > 2 and not self._list_unset(value):
                 return value
             case ("services", _, "networks"), list():
@@ -159,7 +175,7 @@ class _Filler:
                 self._record(text, path, Effect.TEXT)
                 return _choose_port(f"{self._stack} {service} {text}")
             case ("services", _, "deploy", "placement", "constraints"):
-                return self._omit(text, path, Effect.CONSTRAINT)
+                return self._fill_constraint(text, path)
             case ("services", _, "command" | "entrypoint") if self._mark_gaps(text) == _GAP:
                 return self._omit(text, path)
             case ("services", _, "networks", _, "aliases"):
@@ -170,6 +186,8 @@ class _Filler:
                 return self._fill_text(text, path)
             case (_, _, "name" | "file") | (_, _, "external", "name"):
                 return self._fill_text(text, path)
+            case ("volumes", _, "driver_opts", "device") if ":" not in self._mark_gaps(text):
+                return self._fill_directory(text, path)
             case ("volumes", _, "driver_opts", _):
                 return self._fill_text(text, path)
         return self._omit(text, path)
@@ -178,8 +196,7 @@ class _Filler:
         # A list has `KEY=VALUE` where a mapping has the value below the key.
         assignment = self._mark_gaps(text if "=" in text else f"{path[-1]}={text}")
         key, _, value = assignment.partition("=")
-        is_network = path[0] == "networks" or key.endswith(".network")
-        self._record(text, path, Effect.NETWORK if is_network else Effect.TEXT)
+        self._record(text, path, Effect.TEXT)
         if value == _GAP and _GAP not in key:
             if path[2] == "environment":  # An image ignores an empty variable, such as PGDATA.
                 return self._replace(text, "")
@@ -227,36 +244,94 @@ class _Filler:
 
     def _fill_networks(self, names: Sequence[Any], path: Keys) -> list[Any]:
         """Attach a service to every network that a name with an unset variable could mean."""
-        self._record(names, path, Effect.NETWORK)
+        self._record(names, path, Effect.TEXT)
         filled = [name for name in names if not self._list_unset(name)]
         for name in names:
             if isinstance(name, str) and self._list_unset(name):
-                prefix, *_, suffix = self._mark_gaps(name).split(_GAP)
-                filled += [
-                    network
-                    for network in dict.fromkeys(self._networks)
-                    if network.startswith(prefix) and network.endswith(suffix)
-                    if network not in filled
-                ]
+                filled += [key for key in self._match(name, self._networks) if key not in filled]
         return filled
 
-    def _is_mount_known(self, mount: Any, path: Keys) -> bool:
-        """Return False, and record the reason, if a mount or its volume has an unset variable."""
-        source = mount.get("source") if isinstance(mount, dict) else str(mount).partition(":")[0]
-        variables = [*self._list_unset(mount), *self._unlocated_volumes.get(str(source), ())]
-        self.uses += [UnsetVariable(name, Effect.MOUNT, path[1], path[2:]) for name in variables]
-        return not variables
+    def _match(self, text: str, names: Sequence[str]) -> list[str]:
+        """Return the names that a text with an unset variable could mean."""
+        prefix, *_, suffix = self._mark_gaps(text).split(_GAP)
+        unique = dict.fromkeys(names)
+        return [name for name in unique if name.startswith(prefix) and name.endswith(suffix)]
 
-    def _list_location_variables(self, volume: Mapping[str, Any]) -> list[str]:
-        """Return the unset variables that decide where a volume's data is stored."""
+    def _fill_constraint(self, text: str, path: Keys) -> str | _Omitted:
+        """Fill the value of a constraint on a machine or a label, and omit any other constraint."""
+        key, *comparison = re.split("([=!]=)", self._mark_gaps(text), maxsplit=1)
+        key = "node.hostname" if key.strip().lower() in _MACHINE_KEYS else key.strip()
+        if not comparison or _GAP in key or not (key in _MACHINE_KEYS or parse_label_key(key)):
+            return self._omit(text, path)
+        names = self._list_unset(text)
+        # Without the variables that are set, the file and the loaded service have the same text.
+        value = re.sub(r"\$\{.*?\}", "", comparison[1]).strip()
+        constraint = f"{key} {comparison[0]} {value.replace(_GAP, _format_placeholder(names[0]))}"
+        self.uses += [
+            UnsetVariable(name, Effect.CONSTRAINT, path[1], path[2:], constraint) for name in names
+        ]
+        return constraint
+
+    def _fill_mount(self, mount: Any, path: Keys) -> Any:
+        """Fill a mount in the short syntax, `[SOURCE:]TARGET[:MODE]`, or in the long one."""
+        if not self._list_unset(mount):
+            return mount
+        if isinstance(mount, str):
+            source, *rest = _split_outside_variables(mount, ":")
+            if not rest:  # The variable may stand for the whole mount.
+                target = self._fill_target(source, path)
+                is_whole = self._mark_gaps(source) == _GAP
+                return f"{self._fill_directory(source, path)}:{target}" if is_whole else target
+            target, *modes = rest
+            modes = [mode for mode in modes if self.fill(mode, (*path, "mode")) == mode]
+            source = self._fill_source(source, target, path)
+            return ":".join((source, self._fill_target(target, path), *modes))
+        if not isinstance(mount, dict):
+            return self._omit(mount, path)
+        source, target = str(mount.get("source", "")), str(mount.get("target", ""))
+        paths = {"target": self._fill_target(target, path)}
+        if self._list_unset([source, mount.get("type")]):
+            if mount.get("type") == "bind" and self._list_unset(source):
+                paths["source"] = self._fill_directory(source, path, target)
+            else:
+                paths["source"] = self._fill_source(source, target, path)
+            is_volume = paths["source"] in ("", *self._volumes)
+            paths["type"] = "volume" if is_volume else "bind"
+            self._record(mount.get("type"), path, Effect.TEXT)
+            mount = {key: mount[key] for key in mount if key != ("bind" if is_volume else "volume")}
+        return self._fill_mapping(mount | paths, path)
+
+    def _fill_source(self, source: str, target: str, path: Keys) -> str:
+        if not self._list_unset(source):
+            return source
+        volumes = self._match(source, self._volumes) if self._mark_gaps(source) != _GAP else []
+        if not volumes:
+            return self._fill_directory(source, path, target)
+        self._record(source, path, Effect.TEXT)
+        return volumes[0]
+
+    def _fill_directory(self, text: str, path: Keys, target: str = "") -> str:
+        """Fill the path of a host directory, which is mounted at `target` if that is known."""
+        if classify_path(target) == "system":  # such as the Docker socket
+            self._record(text, path, Effect.TEXT)
+            return self._fill_target(target, path)
+        self._record(text, path, Effect.MOUNT)
+        filled = replace_unset_variables(text, self._environment, _format_directory)
+        with suppress(StackRefusal):  # The loader reports a malformed variable.
+            if not interpolate(filled, self._environment).startswith(("/", ".", "~")):
+                return f"/{filled}"
+        return filled
+
+    def _fill_target(self, text: str, path: Keys) -> str:
+        self._record(text, path, Effect.TEXT)
+        filled = replace_unset_variables(text, self._environment, _format_directory)
+        return f"/{filled}" if self._mark_gaps(text).startswith(_GAP) else filled
+
+    def _is_type_unset(self, volume: Mapping[str, Any]) -> bool:
+        """Return True if a variable decides whether a volume is stored on its node."""
         options = volume.get("driver_opts")
-        options = options if isinstance(options, dict) else {}
-        deciding = [volume.get("name"), volume.get("driver"), options.get("type")]
-        if isinstance(external := volume.get("external"), dict):
-            deciding.append(external.get("name"))
-        if options.get("type") != "tmpfs":
-            deciding.append(options.get("device"))
-        return self._list_unset(deciding)
+        kind = options.get("type") if isinstance(options, dict) else None
+        return bool(self._list_unset([volume.get("driver"), kind]))
 
     def _omit(self, value: Any, path: Keys, effect: Effect = Effect.SETTING) -> _Omitted:
         self._record(value, path, effect)

@@ -44,6 +44,7 @@ from simswarm.analysis.audit.inputs.stack_sharing import (
     require_distinct_networks,
     require_distinct_ports,
 )
+from simswarm.analysis.audit.inputs.unset_constraints import fill_constraints_from_cluster
 from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist, read_untrusted_scenario
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
@@ -138,6 +139,8 @@ def read_audit_input(
     audit_input = _add_declarations(audit_input, reading, is_older=bool(newer_files))
     if options.nodes is not None:
         audit_input = _set_node_count(audit_input, options.nodes)
+    if audit_input.is_cluster_known:
+        audit_input = fill_constraints_from_cluster(audit_input, options.task_hosts)
     return _add_cluster_assumptions(audit_input)
 
 

@@ -1,4 +1,4 @@
-"""A stack from a fresh checkout is audited with placeholders, which never decide the verdict."""
+"""A stack from a fresh checkout is audited with placeholders, which never enter a fix."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.report import Report
+from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.variables import build_variable_overrides
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
-from tests.analysis.audit.audited import InProcess
+from tests.analysis.audit.audited import InProcess, subject_of
 
 STACK = Path("stack.yml")
 DATABASE = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
@@ -114,7 +115,7 @@ def test_a_required_variable_gets_a_placeholder_in_any_position(path):
 
 
 @pytest.mark.parametrize(
-    ("image", "used", "is_checked"),
+    ("image", "used", "is_known"),
     [
         ("${REGISTRY}/worker:${TAG}", "unset-registry/worker:unset-tag", True),
         ("${HOST}:${PORT}/${TEAM}/worker:1", "unset-host/unset-team/worker:1", True),
@@ -128,29 +129,69 @@ def test_a_required_variable_gets_a_placeholder_in_any_position(path):
         ("${PREFIX}worker", "unset-prefix", False),
     ],
 )
-def test_only_the_name_of_an_image_is_needed_to_check_a_service(image, used, is_checked):
+def test_only_a_variable_in_its_name_makes_an_image_unknown(image, used, is_known):
     audit_input = read({"web": {"image": image}})
     assert audit_input.scenario.services[0].task.container.image == used
-    assert ("web" not in audit_input.missing.unchecked_services) == is_checked
+    assert (
+        any("unknown image" in line for line in audit_input.missing.list_assumptions()) != is_known
+    )
 
 
 @pytest.mark.parametrize(
-    ("options", "is_checked"),
+    ("volume", "local"),
     [
-        ({"type": "none", "o": "bind", "device": "${DIR}"}, False),
-        ({"type": "${TYPE}", "device": "/a"}, False),
-        ({"type": "nfs", "o": "addr=${SERVER}", "device": ":${DIR}"}, False),
-        ({"type": "nfs", "o": "addr=${SERVER}", "device": ":/a"}, True),
+        ({"driver_opts": {"type": "none", "o": "bind", "device": "${A}"}}, ["directory /unset-A"]),
+        ({"driver_opts": {"type": "${TYPE}", "device": "/a"}}, ["volume data"]),
+        ({"driver": "${DRIVER}"}, ["volume data"]),
+        ({"driver_opts": {"type": "nfs", "o": "addr=${SERVER}", "device": ":${DIR}"}}, []),
+        ({"driver_opts": {"type": "nfs", "o": "addr=a", "device": "${DIR}"}}, []),
+        ({"name": "${A}_data"}, ["volume unset-a_data"]),
+        ({"external": {"name": "${A}"}}, ["volume unset-a"]),
     ],
 )
-def test_a_volume_at_an_unknown_place_counts_as_an_unknown_mount(options, is_checked):
-    missing = read({"db": DATABASE}, volumes={"data": {"driver_opts": options}}).missing
-    assert ("db" not in missing.unchecked_services) == is_checked
+def test_a_volume_with_a_variable_is_local_unless_its_type_says_otherwise(volume, local):
+    (profile,) = build_profiles(read({"db": DATABASE}, volumes={"data": volume})).values()
+    assert list(map(str, profile.storage.local)) == local
 
 
-@pytest.mark.parametrize("volume", [{"name": "${A}_data"}, {"external": {"name": "${A}"}}])
-def test_a_volume_with_an_unknown_name_counts_as_an_unknown_mount(volume):
-    assert "db" in read({"db": DATABASE}, volumes={"data": volume}).missing.unchecked_services
+@pytest.mark.parametrize(
+    ("mount", "local"),
+    [
+        ("${A}:/data", ["directory /unset-A"]),
+        ("${NFS_DIR}/a:/data:${MODE}", ["directory /unset-NFS_DIR/a"]),
+        ("./${A}:/data", ["directory ./unset-A"]),
+        ("${B:-b}_${A}:/data", ["directory /b_unset-A"]),
+        ("${A}", ["directory /unset-A"]),
+        ("data${A}:/data", ["volume data"]),
+        ("data:${A}", ["volume data"]),
+        ("${A}:/var/run/docker.sock", []),
+        ({"type": "bind", "source": "$A", "target": "/data"}, ["directory /unset-A"]),
+        ({"type": "volume", "source": "$A", "target": "/data"}, ["directory /unset-A"]),
+        ({"type": "$A", "source": "data", "target": "/data", "read_only": "$B"}, ["volume data"]),
+    ],
+)
+def test_a_mount_with_a_variable_is_on_the_node(mount, local):
+    (profile,) = build_profiles(read({"web": {"image": "web:1", "volumes": [mount]}})).values()
+    assert list(map(str, profile.storage.local)) == local
+
+
+@pytest.mark.parametrize(
+    ("constraint", "nodes"),
+    [
+        ("node.hostname == $A", ("w1",)),
+        ("node.ip==${B:-10}.${A}", ("w1",)),
+        ("node.labels.zone == $A", ("w2",)),
+        ("node.hostname != $A", ("w1", "w2")),
+        ("node.platform.os == $A", ("w1", "w2")),
+        ("$A", ("w1", "w2")),
+    ],
+)
+def test_a_constraint_with_a_variable_fits_a_known_cluster(constraint, nodes):
+    placement = {"constraints": ["node.role == worker", constraint]}
+    services = {"web": {"image": "web:1", "deploy": {"placement": placement}}}
+    cluster = {"managers": 1, "workers": 2, "nodes": {"w2": {"labels": {"zone": "b"}}}}
+    (profile,) = build_profiles(subject_of(Path(), services, cluster=cluster)).values()
+    assert tuple(profile.nodes) == nodes
 
 
 @pytest.mark.parametrize(
@@ -186,8 +227,8 @@ def test_missing_and_empty_files_are_listed_even_outside_the_project():
 
 def test_the_hint_names_a_dotenv_file_without_reading_it():
     Path(".env").write_text("IMAGE=web:1")
-    (line,) = read({"web": {"image": "$IMAGE"}}).missing.describe_unchecked(["web"])
-    assert line.endswith("without IMAGE; pass --env NAME=VALUE or --env-file .env")
+    line = next(read({"web": {"image": "$IMAGE"}}).missing.list_assumptions())
+    assert line.endswith(": IMAGE; pass --env NAME=VALUE or --env-file .env")
 
 
 def test_other_commands_still_refuse_missing_input():
@@ -207,27 +248,26 @@ def test_a_byte_order_mark_selects_the_encoding(encoding):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "keys",
+    ("keys", "loses_data"),
     [
-        {"image": "$X"},
-        {"volumes": ["$X:/var/lib/postgresql/data"]},
-        {"deploy": {"placement": {"constraints": ["node.hostname == $X"]}}},
+        ({"volumes": ["$X:/var/lib/postgresql/data"]}, True),
+        ({"deploy": {"placement": {"constraints": ["node.hostname == $X"]}}}, False),
     ],
 )
-def test_nothing_is_concluded_about_a_service_with_an_unknown_part(keys):
+def test_a_service_with_a_placeholder_has_its_findings_and_fixes(keys, loses_data):
     report = audit({"db": DATABASE | keys})
-    assert not report.findings
-    assert not report.effects
-    (line,) = report.unchecked
-    assert line.startswith("db, since")
+    assert any(finding.check == "data-left-behind" for finding in report.findings) == loses_data
+    assert bool(report.changes.pins) == loses_data
+    assert "unset" not in str(report.changes.override)
+    assert (list(report.effects), report.unchecked) == (["db"], ())
 
 
 @pytest.mark.slow
-def test_a_finding_that_depends_on_an_unset_variable_is_not_checked():
+def test_a_finding_with_a_default_for_an_unset_variable_is_reported():
     deploy = {"replicas": "$N", "update_config": {"failure_action": "$ACTION"}}
     report = audit({"web": {"image": "nginx:1", "ports": ["80:80"], "deploy": deploy}})
-    assert not report.findings
-    assert report.unchecked[0].startswith("broken-release for web, since it depends on N")
+    assert "broken-release" in [finding.check for finding in report.findings]
+    assert not report.unchecked
     assert "N (replicas of web), ACTION (failure_action of web)" in report.caveats[0]
 
 
@@ -237,11 +277,3 @@ def test_a_service_with_unknown_replicas_keeps_its_data_finding_but_gets_no_pin(
     assert report.entries[0].finding.check == "data-left-behind"
     assert report.entries[0].advice.startswith("set N ")
     assert not report.changes.override
-
-
-@pytest.mark.parametrize(
-    ("label", "variable"), [("traefik.docker.network=$X", "X"), ("traefik.rule=Host($X)", None)]
-)
-def test_only_an_unknown_network_name_puts_reachability_in_doubt(label, variable):
-    missing = read({"web": {"image": "web:1", "deploy": {"labels": [label]}}}).missing
-    assert missing.find_deciding_variable("unreachable", "web") == variable
