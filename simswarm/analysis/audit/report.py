@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from simswarm.analysis.audit.checks.context import Observations
+from simswarm.analysis.audit.checks.deploy import Review
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Crash, Deploy, Experiment, Patch, Release
 from simswarm.analysis.audit.experiments.observation import Effect
@@ -117,12 +118,15 @@ class Report:
     """The location of each line in `unchecked` that is about one skipped service."""
     compared_files: tuple[str, ...] = ()
     """The files of the older version; empty if there is none."""
+    reviews: tuple[Review, ...] = ()
+    """The changes to services with data since the older version, which only the user can judge."""
 
     @property
     def verdict_notes(self) -> tuple[str, ...]:
-        """The lines shown next to the verdict: the basis of a comparison, and the caveats."""
+        """The lines shown next to the verdict: a comparison's basis and reviews, and caveats."""
         basis = f"compared with {', '.join(self.compared_files)}: only new findings fail"
-        return (basis, *self.caveats) if self.compared_files else self.caveats
+        notes = (*map(str, self.reviews), *self.caveats)
+        return (basis, *notes) if self.compared_files else notes
 
     @property
     def assumptions(self) -> tuple[str, ...]:
@@ -167,6 +171,7 @@ class Report:
             "findings": [self._entry_to_json(entry, folder) for entry in self.entries],
             "assumptions": list(self.assumptions),
             "unchecked": list(self.unchecked),
+            "reviews": [{"service": name, "keys": list(keys)} for name, keys in self.reviews],
             "interrupted": self.is_interrupted,
             "runs": self.runs,
         }

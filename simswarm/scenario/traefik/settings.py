@@ -63,12 +63,6 @@ class Provider(Value, frozen=True):
     """An option of another major version, with which Traefik refuses to start."""
     has_fixed_api: bool = False
     """True if this release requests `FIXED_API` instead of negotiating a version with Docker."""
-    name: str = "swarm"
-    """The Swarm provider's name in references such as `auth@swarm`; `docker` in Traefik 2."""
-    entry_points: tuple[str, ...] = ()
-    """The lowercase names of the entry points, or empty if none is visible."""
-    has_version_3_rules: bool = False
-    """True if rules are known to have the syntax of Traefik 3 by default."""
 
 
 def is_true(value: str) -> bool:
@@ -108,7 +102,6 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
     is_old = is_swarm_mode or version < _FIRST_WITH_SWARM_LABELS[: len(version)]
     first_to_negotiate = (3, 6, 1) if version >= (3,) else (2, 11, 31)
     host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", own.get("endpoint", ""))
-    entry_points = {key.split(".")[1] for key in options if key.startswith("entrypoints.")}
     return Provider(
         swarm=swarm,
         interval=_parse_interval(own.get("refreshseconds") or own.get("swarmmoderefreshseconds")),
@@ -123,9 +116,6 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
         has_other_providers=has_others,
         invalid_option=_find_invalid_option(options, version),
         has_fixed_api=version < first_to_negotiate[: len(version)],
-        name="docker" if is_swarm_mode else "swarm",
-        entry_points=tuple(sorted(entry_points)),
-        has_version_3_rules=has_swarm and options.get("core.defaultrulesyntax") != "v2",
     )
 
 

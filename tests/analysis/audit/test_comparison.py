@@ -72,15 +72,6 @@ def test_a_misspelled_constraint_fails_only_if_it_is_new(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_downgrade_of_mysql_does_not_pass(tmp_path):
-    mysql = PINNED | {"volumes": ["rows:/var/lib/mysql"]}
-    old, new = ({"db": mysql | {"image": image}} for image in ("mysql:8.4", "mysql:8.0"))
-    report = compare(tmp_path, old, new)
-    assert report.decide_verdict() == "undecided"
-    assert "from mysql:8.4 to mysql:8.0" in report.unchecked[0]
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new"),
     [(APP, APP | {"volumes": ["rows:/uploads", "other:/avatars"]}), (PINNED, DB)],

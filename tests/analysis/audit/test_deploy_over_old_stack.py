@@ -9,12 +9,8 @@ import pytest
 
 import simswarm
 from simswarm.analysis.audit.checks.context import Context
-from simswarm.analysis.audit.checks.deploy import check_deploy, describe_moved_mounts
+from simswarm.analysis.audit.checks.deploy import check_deploy, describe_moved_mounts, list_reviews
 from simswarm.analysis.audit.checks.findings import Finding, build_finding
-from simswarm.analysis.audit.checks.upgrades import (
-    describe_unsupported_changes,
-    describe_version_changes,
-)
 from simswarm.analysis.audit.experiments.kinds import Deploy
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.transition import plan_transition
@@ -35,7 +31,7 @@ TWO_NODES = {"managers": 1, "workers": 1, "node": {"memory": "4g"}}
 class Outcome(NamedTuple):
     findings: list[Finding]
     assumptions: list[str]
-    unchecked: list[str]
+    reviewed_keys: list[str]
 
 
 def service(image="postgres:16", volumes=(ROWS,), on=ON_W1, deploy=(), **keys):
@@ -83,9 +79,8 @@ def deploy(folder: Path, old: dict, new: dict, cluster=None, nodes=None) -> Outc
             transition, observation, transition.new.profiles
         )
     ]
-    assumptions = [*describe_moved_mounts(transition), *describe_version_changes(transition)]
-    unchecked = list(describe_unsupported_changes(transition))
-    return Outcome(findings, [*transition.assumptions, *assumptions], unchecked)
+    keys = [key for review in list_reviews(transition) for key in review.keys]
+    return Outcome(findings, [*transition.assumptions, *describe_moved_mounts(transition)], keys)
 
 
 def assert_reproduced(outcome: Outcome, check: str, cause: str) -> None:
@@ -160,11 +155,6 @@ def test_postgresql_refuses_the_data_of_another_major_version(tmp_path, old, new
     assert outcome.findings[0].severity == "outage"
 
 
-def test_a_database_refuses_the_data_of_a_later_major_version(tmp_path):
-    old, new = (with_db(image, ["rows:/var/lib/mysql"]) for image in ("mysql:8.0", "mysql:5.7"))
-    assert_reproduced(deploy(tmp_path, old, new), "major-upgrade", "version 5 can't use the data")
-
-
 HARMLESS = {
     "image that upgrades": (stack(), with_db("pgautoupgrade/pgautoupgrade:17-alpine")),
     "minor version of a private database": (with_db("shop/db:16.1"), with_db("shop/db:16.2")),
@@ -195,32 +185,10 @@ HARMLESS = {
 
 @pytest.mark.parametrize("case", HARMLESS)
 def test_a_change_that_keeps_the_data_is_not_reported(tmp_path, case):
-    assert deploy(tmp_path, *HARMLESS[case]) == ([], [], [])
+    assert deploy(tmp_path, *HARMLESS[case])[:2] == ([], [])
 
 
 ASSUMED = {
-    "version from a variable": (
-        stack(),
-        with_db("postgres:${TAG}"),
-        "from 16 to postgres:unset-tag",
-    ),
-    "version after latest": (with_db("postgres:latest"), stack(), "from postgres:latest to 16"),
-    "private database": (with_db("shop/db:16"), with_db("shop/db:17"), "change from 16 to 17"),
-    "major version of MySQL": (
-        with_db("mysql:8.4", ["rows:/var/lib/mysql"]),
-        with_db("mysql:9", ["rows:/var/lib/mysql"]),
-        "db can use its data after the version change from 8 to 9",
-    ),
-    "earlier patch release of MySQL": (
-        with_db("mysql:8.4.3", ["rows:/var/lib/mysql"]),
-        with_db("mysql:8.4.2", ["rows:/var/lib/mysql"]),
-        "from mysql:8.4.3 to mysql:8.4.2",
-    ),
-    "major version with a digest": (
-        stack(),
-        with_db(f"postgres:17@sha256:{'a' * 64}"),
-        "db can use its data after the version change from 16 to 17",
-    ),
     "added pin": (
         with_db(on=()),
         with_db("postgres:16.4", on=["node.hostname == m2"]),
@@ -244,80 +212,31 @@ ASSUMED = {
 @pytest.mark.parametrize("case", ASSUMED)
 def test_a_change_that_is_probably_safe_is_named_as_an_assumption(tmp_path, case):
     old, new, expected = ASSUMED[case]
-    findings, (assumption,), unchecked = deploy(tmp_path, old, new)
+    findings, (assumption,), _ = deploy(tmp_path, old, new)
     assert not findings
-    assert not unchecked
     assert expected in assumption
 
 
-@pytest.mark.parametrize(
-    "images",
-    [
-        ("mysql:8.4", "mysql:8.0"),
-        ("mysql:8.0.33", "mysql:8.0.32"),
-        ("mysql:8.4", f"mysql:5.7@sha256:{'a' * 64}"),
-        ("mysql:8.4", "mariadb:11.4"),
-        ("mariadb", "mysql"),
-    ],
-)
-def test_a_downgrade_or_another_program_on_the_same_files_is_not_checked(tmp_path, images):
-    outcome = deploy(tmp_path, *(with_db(image, ["rows:/var/lib/mysql"]) for image in images))
-    (line,) = outcome.unchecked
-    assert f"from {images[0]} to {images[1]}" in line
-    assert not outcome.assumptions
+REVIEWED = {
+    "version from a variable": (stack(), with_db("postgres:${TAG}"), ["image"]),
+    "private build": (with_db("shop/postgres:16"), with_db("shop/postgres:17"), ["image"]),
+    "digest": (stack(), with_db(f"postgres:17@sha256:{'a' * 64}"), ["image"]),
+    "settings": (stack(), with_db(user="1", environment={"A": "1"}), ["environment", "user"]),
+    "read-only mount": (
+        with_db("app:1", ["rows:/files"]),
+        with_db("app:1", ["rows:/files:ro"]),
+        ["volumes"],
+    ),
+    "label": (stack(), with_db(labels={"a": "b"}), []),
+    "no data": (web(), web(user="1"), []),
+}
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "directory"),
-    [
-        ("redis:7.2", "redis:6.2", "/data"),
-        ("registry.example/redis:7.4-alpine", "registry.example/redis:7.2-alpine", "/data"),
-        ("rabbitmq:3.13", "rabbitmq:3.8", "/var/lib/rabbitmq"),
-        ("registry.example/mysql:8.4", "registry.example/mysql:8.0", "/var/lib/mysql"),
-    ],
-)
-def test_a_downgrade_of_any_well_known_server_is_not_checked(tmp_path, old, new, directory):
-    versions = [with_db(image, [f"rows:{directory}"], hostname="db") for image in (old, new)]
-    (line,) = deploy(tmp_path, *versions).unchecked
-    assert f"from {old} to {new}" in line
-
-
-@pytest.mark.parametrize(
-    ("tag", "named"), [("4.1", "4"), ("latest", "rabbitmq:latest"), ("3.9", "")]
-)
-def test_another_major_version_of_any_well_known_server_is_named(tmp_path, tag, named):
-    images, mounts = ("rabbitmq:3.8", f"rabbitmq:{tag}"), ["rows:/var/lib/rabbitmq"]
-    outcome = deploy(tmp_path, *(with_db(image, mounts, hostname="db") for image in images))
-    assert not outcome.findings
-    assert not outcome.unchecked
-    assert any(f"from 3 to {named}" in line for line in outcome.assumptions) == bool(named)
-
-
-def test_an_earlier_patch_release_of_postgresql_is_only_an_assumption(tmp_path):
-    outcome = deploy(tmp_path, with_db("postgres:16.4"), with_db("postgres:16.2"))
-    assert not outcome.unchecked
-    assert any("from postgres:16.4 to postgres:16.2" in line for line in outcome.assumptions)
-
-
-@pytest.mark.parametrize(
-    ("old", "new", "is_named"),
-    [("2.1", "1.9", True), ("1.9", "2.1", False), ("9f3a1c2", "1b7e0d4", False)],
-)
-def test_a_downgrade_of_an_unknown_image_with_data_is_named(tmp_path, old, new, is_named):
-    outcome = deploy(tmp_path, *(with_db(f"app:{tag}", ["rows:/files"]) for tag in (old, new)))
-    assert not outcome.unchecked
-    assert any(f"from app:{old} to app:{new}" in line for line in outcome.assumptions) == is_named
-
-
-@pytest.mark.slow
-def test_elasticsearch_from_its_own_registry_refuses_a_lower_minor_version(tmp_path):
-    image, mounts = (
-        "docker.elastic.co/elasticsearch/elasticsearch",
-        ["rows:/usr/share/elasticsearch/data"],
-    )
-    newer, older = (with_db(f"{image}:{tag}", mounts) for tag in ("8.15.0", "8.11.0"))
-    assert_reproduced(deploy(tmp_path, newer, older), "major-upgrade", "version 8.11.0 can't use")
-    assert deploy(tmp_path, older, newer) == ([], [], [])
+@pytest.mark.parametrize("case", REVIEWED)
+def test_other_settings_for_a_service_with_data_are_left_to_review(tmp_path, case):
+    old, new, keys = REVIEWED[case]
+    outcome = deploy(tmp_path, old, new)
+    assert (outcome.findings, outcome.reviewed_keys) == ([], keys)
 
 
 def test_two_labels_select_the_same_node_if_there_is_only_one(tmp_path):

@@ -71,11 +71,13 @@ def test_a_port_that_is_no_longer_published_is_named(tmp_path):
 
 
 @pytest.mark.slow
-def test_another_server_on_the_same_data_is_not_checked(tmp_path):
+def test_another_program_on_the_same_data_passes_with_a_review(tmp_path):
     queue = {"image": "redis:7.4", "volumes": ["rows:/data"]}
-    report = compare(tmp_path, {"queue": queue}, {"queue": queue | {"image": "valkey/valkey:8"}})
-    (line,) = report.unchecked
-    assert "after the change from redis:7.4 to valkey/valkey:8" in line
+    changed = queue | {"image": "valkey/valkey:8", "command": "--appendonly yes"}
+    report = compare(tmp_path, {"db": queue}, {"db": changed})
+    assert report.decide_verdict(fail_on="blip", strict=True) == "pass"
+    assert report.to_json()["reviews"] == [{"service": "db", "keys": ["image", "command"]}]
+    assert "review: db keeps data, and these keys change: image, command" in report.verdict_notes
 
 
 @pytest.mark.slow
@@ -84,8 +86,9 @@ def test_a_host_that_only_the_old_version_resolves_is_reported_once(tmp_path):
         api = {"image": "api:1", "environment": {"DATABASE_URL": f"postgres://{host}:5432/shop"}}
         return {"api": api, "db": {"image": "postgres:16"}}
 
-    (line,) = compare(tmp_path, build("db"), build("postgres")).unchecked
-    assert "the old version named db" in line
+    report = compare(tmp_path, build("db"), build("postgres"))
+    assert sum("the old version named db" in line for line in report.caveats) == 1
+    assert not report.unchecked
 
 
 @pytest.mark.slow

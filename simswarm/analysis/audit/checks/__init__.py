@@ -19,4 +19,5 @@ Invariants:
     I1. A weakness is reported only if an experiment has demonstrated it.
     I2. What depends on the number or size of nodes is reported only if the cluster is known.
         The exception is a deploy that gets stuck on one node, which then counts as a blip.
+    I3. A suspicion never changes the verdict. "Not checked" means that an experiment couldn't run.
 """

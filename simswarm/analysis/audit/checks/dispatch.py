@@ -50,7 +50,7 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
         yield from check_memory(context, experiment)
         return
     if isinstance(experiment, Probe):
-        if not observation.incomplete_reason:
+        if not (observation.incomplete_reason or observation.is_refuted):
             yield experiment.service, experiment.weakness
         return
     if isinstance(experiment, Release) and experiment.kind == "one-node":

@@ -118,7 +118,7 @@ def _explain_missing_name(caller: KnownService, callee: KnownService, host: str)
 
 
 def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> Iterator[str]:
-    """Yield a "not checked" line for each service that its proxy may be unable to reach.
+    """Yield a note for each service that its proxy may be unable to reach.
 
     Args:
         setup: The audited services.
@@ -139,11 +139,11 @@ def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> 
             reason = "the proxy's settings and the service's labels or networks don't ensure it"
             if own:
                 reason = f"{own[0].message}; {own[0].hint}"
-            yield f"whether the proxy reaches {name}: {reason}"
+            yield f"assumed that the proxy reaches {name}, but {reason}"
         elif profile.has_unknown_proxy and _is_hidden_from_traefik(name, setup.services):
             yield (
-                f"whether the proxy reaches {name}: it is only on its stack's own networks, and "
-                "Traefik is in no audited stack; add Traefik's network, or audit its stack too"
+                f"assumed that the proxy reaches {name}, but it is only on its stack's own "
+                "networks; add Traefik's network, or audit Traefik's stack too"
             )
 
 

@@ -62,7 +62,7 @@ def describe_doubtful_readers(setup: Setup) -> Iterator[str]:
 
 
 def describe_unpinned_jobs(setup: Setup, audit_input: AuditInput) -> Iterator[str]:
-    """Yield a "not checked" line for each job that can run away from a pinned service's data.
+    """Yield a note for each job that can run away from a pinned service's data.
 
     `setup` has the audited services, and `audit_input` the complete stack, including its jobs.
     """
@@ -81,8 +81,8 @@ def describe_unpinned_jobs(setup: Setup, audit_input: AuditInput) -> Iterator[st
             can_leave = not set(job.eligible_nodes) <= set(writer.eligible_nodes)
             if data is not None and can_leave and not _can_move(writer):
                 yield (
-                    f"whether the job {name} finds the {data} of {writer.name}: it can run on "
-                    f"other nodes; give it the same constraints as {writer.name}"
+                    f"the job {name} can run on a node without the {data} of {writer.name}; "
+                    f"give it the same constraints as {writer.name}"
                 )
                 break
 
@@ -94,27 +94,11 @@ def _is_single_job(profile: Profile) -> bool:
     return isinstance(profile.spec.mode, Replicated | ReplicatedJob)
 
 
-def describe_separated_writers(setup: Setup) -> Iterator[str]:
-    """Yield a "not checked" line for services that seem to share files, but not their nodes.
-
-    It isn't a finding, because a volume's name may be reused for data that is meant to be separate.
-    """
-    for first, second, data in _list_separated_writers(setup):
-        if not _run_same_program(first, second):
-            yield (
-                f"whether {first.name} and {second.name} need the same files: they aren't pinned "
-                f"to the same node, and each node has its own {data}; give them the same "
-                "constraints, use shared storage (audit.shared), or give each a "
-                f"{data.kind} of its own"
-            )
-
-
 def list_separate_files_assumptions(setup: Setup) -> Iterator[str]:
-    """Yield an assumption for instances of one program that have their files on different nodes."""
+    """Yield an assumption for services that write to the same local path on different nodes."""
     groups: dict[Data, dict[str, None]] = {}
     for first, second, data in _list_separated_writers(setup):
-        if _run_same_program(first, second):
-            groups.setdefault(data, {}).update(dict.fromkeys((first.name, second.name)))
+        groups.setdefault(data, {}).update(dict.fromkeys((first.name, second.name)))
     for data, names in groups.items():
         yield (
             f"assumed that {', '.join(names)} don't need each other's files: each node has its "
@@ -139,11 +123,6 @@ def _list_separated_writers(setup: Setup) -> Iterator[tuple[Profile, Profile, Da
                 if is_uncertain or set(first.eligible_nodes) != set(second.eligible_nodes):
                     yield first, second, data
                     break
-
-
-def _run_same_program(first: Profile, second: Profile) -> bool:
-    containers = (first.spec.task.container, second.spec.task.container)
-    return len({(item.image, item.command, item.args) for item in containers}) == 1
 
 
 def _can_move(profile: Profile) -> bool:

@@ -138,6 +138,8 @@ class Observation:
     refusal: str = ""
     """Docker's error message if it has refused to deploy a stack."""
     oom_kills: tuple[OomKill, ...] = ()
+    is_refuted: bool = False
+    """True if the run of a probe didn't show the weakness that it suspects."""
 
 
 def observe(job: Job) -> Observation:
@@ -343,10 +345,11 @@ class _Observer:
             cause = next(iter(state.port_problems or state.errors))  # the first that occurred
             self._incomplete_reason = f"requests failed before the fault was injected: {cause}"
         oom_kills = list_oom_kills(view.truth.oom_kills)
-        if oom_kills or (SUSPICION in outcomes and outcomes[SUSPICION].verdict == "fail"):
+        suspicion = outcomes[SUSPICION].verdict if SUSPICION in outcomes else None
+        if oom_kills or suspicion == "fail":
             self._incomplete_reason = ""  # The experiment has found what it was looking for.
-        elif SUSPICION in outcomes:
-            self._incomplete_reason = self._incomplete_reason or "the expected failure didn't occur"
+        elif suspicion not in (None, "pass"):
+            self._incomplete_reason = self._incomplete_reason or "the run gave no result"
         leader = view.truth.leader if view.has_working_leader() else ""
         return Observation(
             seed=runner.seed,
@@ -359,6 +362,7 @@ class _Observer:
             is_conclusive=self.is_conclusive,
             refusal=next(iter(view.action_results.not_deployed.values()), ""),
             oom_kills=oom_kills,
+            is_refuted=suspicion == "pass",
         )
 
     def _measure_effects(

@@ -16,8 +16,7 @@ from simswarm.swarm.base.time import Duration, format_duration
 class Probe:
     """An experiment that is tailored to one suspected weakness of one service.
 
-    The weakness is reported only if its expectation fails in the run. Otherwise the audit lists the
-    experiment as not checked.
+    The weakness is reported only if its expectation fails in the run.
     """
 
     service: str

@@ -13,7 +13,7 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
     """Yield the audit's results as CI test results.
 
     There is a result for each finding, each unchecked item and each service without findings.
-    The caveats of the verdict are warnings.
+    The reviews and the caveats of the verdict are warnings.
     """
     for entry in report.entries:
         finding = entry.finding
@@ -40,7 +40,7 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         yield Outcome(
             f"not checked {number}", "undecided", reason, report.unchecked_places.get(reason)
         )
-    for number, caveat in enumerate(report.caveats, 1):
+    for number, caveat in enumerate((*map(str, report.reviews), *report.caveats), 1):
         yield Outcome(f"note {number}", "warning", caveat)
     if report.is_interrupted:
         yield Outcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")

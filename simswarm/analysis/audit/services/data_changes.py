@@ -11,7 +11,7 @@ KEEPS_OLD_VOLUME = (
 """The effect of a new definition for a volume that keeps its name."""
 
 
-def get_volume_definition(mount: Mount) -> dict[str, str]:
+def _get_volume_definition(mount: Mount) -> dict[str, str]:
     """Return the driver and the driver options with which a node creates a mount's volume."""
     options = dict(mount.options)
     driver = (mount.driver or options.get("driver") or "local").removesuffix(":latest")
@@ -31,7 +31,7 @@ def is_volume_redefined(old: DataDirectory, after: ServiceData) -> bool:
     return any(
         new is not None
         and (new.kind, new.source) == (mount.kind, mount.source)
-        and get_volume_definition(new) != get_volume_definition(mount)
+        and _get_volume_definition(new) != _get_volume_definition(mount)
         for new in (directory.location.mount for directory in after.directories)
     )
 
@@ -50,7 +50,7 @@ def find_abandoned_directories(before: ServiceData, after: ServiceData) -> list[
 def find_continuations(old: DataDirectory, after: ServiceData) -> list[DataDirectory]:
     """Return the directories in which a new version finds the files of an old directory.
 
-    A first fixed host name is taken to be the current one; see `find_first_hostname`.
+    A first fixed host name is taken to be the current one, which no stack file shows.
     """
     candidates = after.persistent
     if old.is_exact and any(directory.is_exact for directory in after.directories):
@@ -62,19 +62,6 @@ def find_continuations(old: DataDirectory, after: ServiceData) -> list[DataDirec
         if new.location.scope == old.location.scope
         if old.has_same_files(new) or _gets_first_hostname(old, new)
     ]
-
-
-def find_first_hostname(before: ServiceData, after: ServiceData) -> str | None:
-    """Return the fixed host name that only the new version has, if it names the data directory.
-
-    The server keeps its data only if that is the name of the running container, which no stack
-    file shows.
-    """
-    for old in before.persistent:
-        for new in find_continuations(old, after):
-            if _gets_first_hostname(old, new):
-                return new.hostname
-    return None
 
 
 def _gets_first_hostname(old: DataDirectory, new: DataDirectory) -> bool:

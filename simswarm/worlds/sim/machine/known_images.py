@@ -78,16 +78,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """The default `node`, if the server writes to a subdirectory that is named `node@host`."""
     node_name_variable: str | None = None
     """The variable that sets `node` or `node@host`. The default `host` is the container's."""
-    refuses_downgrades: bool = False
-    """True if the server refuses the data of a later minor version."""
     server: tuple[str, ...] = ()
     """The programs or subcommands that start the server."""
-    port: int | None = None
-    """The default port for clients, if it identifies the program."""
     ports: tuple[int, ...] = ()
     """The verified, complete list of TCP ports on which the unconfigured image listens."""
-    protocols: tuple[str, ...] = ()
-    """The program's URL schemes and customary host names."""
     variable_prefix: str | None = None
     """The prefix of the environment variables that set up this database in a custom image."""
     needs_manager: bool = False

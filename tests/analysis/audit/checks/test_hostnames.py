@@ -5,10 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.audit.checks.data_risks import Caveat, Doubt
 from simswarm.analysis.audit.fixes.pins import propose_data_fix
 from tests.analysis.audit.audited import audited
-from tests.analysis.audit.checks.test_data_risks import find_risks, stack
 from tests.analysis.audit.probed import TWO_NODES, set_up
 from tests.analysis.audit.test_deploy_over_old_stack import deploy
 
@@ -45,21 +43,8 @@ def test_a_missing_hostname_is_reported_instead_of_a_pin_that_would_not_help(tmp
 
 
 def queue(**keys):
-    return stack("rabbitmq:3.13", "/var/lib/rabbitmq", **keys)
-
-
-@pytest.mark.parametrize(
-    ("old", "name", "kind"),
-    [
-        ({}, "3f9c2a71be04", Caveat),
-        ({}, "rabbit1", Doubt),
-        ({"hostname": "{{.Task.Name}}"}, "mq.1.abc", Doubt),
-    ],
-)
-def test_a_first_fixed_hostname_must_be_the_current_one(tmp_path, old, name, kind):
-    (risk,) = find_risks(tmp_path, queue(**old), queue(hostname=name))
-    assert isinstance(risk, kind)
-    assert f"{name} is the current host name" in str(risk)
+    service = QUEUE | {"volumes": ["rows:/var/lib/rabbitmq"]} | keys
+    return {"services": {"db": service}, "volumes": {"rows": {}, "other": {}}}
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from tests.analysis.audit.checks.test_data_risks import stack
 from tests.analysis.audit.test_comparison import compare
 
 pytestmark = pytest.mark.slow
@@ -15,7 +14,8 @@ CONFIG = "--config.file=/etc/settings.yml"
 
 def server(image, target, *flags):
     pin = {"placement": {"constraints": ["node.hostname == w1"]}}
-    return stack(image, target, command=list(flags), deploy=pin)["services"]
+    volumes = [f"rows:{target}"]
+    return {"db": {"image": image, "volumes": volumes, "command": list(flags), "deploy": pin}}
 
 
 @pytest.mark.parametrize(
@@ -32,9 +32,9 @@ def test_a_command_without_the_storage_flag_uses_a_subdirectory(tmp_path, old, n
     assert entry.finding.severity == "data"
 
 
-def test_a_mount_that_moves_with_the_data_directory_is_named_next_to_the_verdict(tmp_path):
+def test_a_mount_that_moves_with_the_data_directory_is_left_to_review(tmp_path):
     old = server(PROMETHEUS, "/prometheus/data", CONFIG)
     new = server(PROMETHEUS, "/prometheus", CONFIG, "--storage.tsdb.path=/prometheus")
     report = compare(tmp_path, old, new)
     assert report.decide_verdict() == "pass"
-    assert any("from /prometheus/data to /prometheus" in caveat for caveat in report.caveats)
+    assert report.reviews == (("db", ("command", "volumes")),)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import pytest
-from simswarm.analysis.audit.checks.route_labels import (
-    describe_port_changes,
-    describe_router_conflicts,
-)
 
 import simswarm
-from simswarm.analysis.audit.checks.host_names import check_lost_hosts, describe_ambiguous_hosts
+from simswarm.analysis.audit.checks.host_names import (
+    check_lost_hosts,
+    describe_ambiguous_hosts,
+    describe_new_hosts,
+)
 from simswarm.analysis.audit.checks.reachability import describe_doubtful_routes
 from simswarm.analysis.audit.experiments.setup import build_setup
-from simswarm.analysis.audit.experiments.transition import pair_services, plan_transition
+from simswarm.analysis.audit.experiments.transition import plan_transition
 from simswarm.analysis.audit.fixes.releases import propose_release_fix
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER
@@ -35,7 +35,10 @@ def client(host, password="pw"):
 def check_hosts(folder, old, new):
     before, after = set_up(folder, old), set_up(folder, new)
     inputs = before.audit_input, after.audit_input
-    return check_lost_hosts(*inputs, plan_transition(*inputs, before.profiles, after.profiles))
+    transition = plan_transition(*inputs, before.profiles, after.profiles)
+    weaknesses, unchecked = check_lost_hosts(*inputs, transition)
+    assert not unchecked
+    return weaknesses, list(describe_new_hosts(*inputs, transition))
 
 
 @pytest.mark.parametrize("password", ["pw", "${DB_PASSWORD}"])
@@ -76,7 +79,7 @@ def test_the_scenario_of_a_lost_host_shows_the_caller_down(tmp_path):
 @pytest.mark.parametrize(
     ("host", "network", "count"), [("db", "public", 1), ("a_db", "public", 0), ("db", "own", 0)]
 )
-def test_a_name_that_two_stacks_share_is_not_checked(tmp_path, host, network, count):
+def test_a_name_that_two_stacks_share_gets_a_note(tmp_path, host, network, count):
     networks, public = {"public": {"external": True}, "own": {}}, {"networks": ["public"]}
     stacks = {
         "a": {"api": client(host) | public, "db": DB | public},
@@ -98,20 +101,6 @@ def test_a_private_network_is_doubtful_if_traefik_is_not_audited(tmp_path, netwo
     file = write_stack(tmp_path / "stack.yml", {"web": web("net")}, networks={"net": network})
     setup = build_setup(read_audit_input([file], InputOptions()))
     assert len(list(describe_doubtful_routes(setup, ()))) == count
-
-
-@pytest.mark.parametrize(("rule", "count"), [("Host(`shop.example`)", 0), ("Host(`other`)", 1)])
-def test_a_router_with_two_rules_is_not_checked(tmp_path, rule, count):
-    other = web("front", labels=ROUTE | {"traefik.http.routers.web.rule": rule})
-    setup = set_up(tmp_path, {"proxy": traefik(), "web": web("front"), "other": other})
-    assert len(list(describe_router_conflicts(setup))) == count
-
-
-@pytest.mark.parametrize(("old", "new", "count"), [(80, 81, 1), (80, 80, 0), (81, 82, 0)])
-def test_ports_that_no_longer_agree_are_not_checked(tmp_path, old, new, count):
-    checks = ({"healthcheck": {"test": f"curl localhost:{port}"}} for port in (old, new))
-    versions = [set_up(tmp_path, {"web": web("front") | check}).profiles for check in checks]
-    assert len(list(describe_port_changes(pair_services(*versions)))) == count
 
 
 @pytest.mark.parametrize(

@@ -183,10 +183,10 @@ def test_a_scenario_may_still_use_the_short_name_of_a_misaddressed_network(tmp_p
         {"proxy": traefik(), "web": labelled("shop_frnt", "front") | {"ports": ["81:80"]}},
     ],
 )
-def test_a_doubtful_route_without_a_finding_is_not_checked(tmp_path, services):
+def test_a_doubtful_route_without_a_finding_gets_a_note(tmp_path, services):
     setup = set_up(tmp_path, services)
     (line,) = describe_doubtful_routes(setup, ())
-    assert line.startswith("whether the proxy reaches web: 'web' is on no network named")
+    assert line.startswith("assumed that the proxy reaches web, but 'web' is on no network named")
     assert list(describe_doubtful_routes(setup, ["web"])) == []
 
 
@@ -220,9 +220,9 @@ def test_the_run_confirms_the_outage(tmp_path, services, affected):
 
 
 @pytest.mark.slow
-def test_a_suspicion_that_the_run_does_not_confirm_is_incomplete(tmp_path):
+def test_a_suspicion_that_the_run_does_not_confirm_is_dropped(tmp_path):
     setup = set_up(tmp_path, {"api": api(URL), "prices": PRICES}, cluster=TWO_NODES)
     (probe,) = list_probes(setup)
     observation = observe(build_job(setup, replace(probe, applications={})))
-    assert observation.incomplete_reason == "the expected failure didn't occur"
+    assert not observation.incomplete_reason
     assert build_findings(setup, {probe: observation}) == []

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.audit.checks.readers import (
-    describe_separated_writers,
     list_separate_files_assumptions,
 )
 from tests.analysis.audit.audited import audited
@@ -26,14 +25,13 @@ def writer(constraint, image="app:1", target="/srv/uploads", **keys):
         ("node.labels.app == true", "node.labels.app == true", False),
     ],
 )
-def test_different_programs_must_be_on_the_same_node(tmp_path, first, second, is_doubtful):
+def test_only_writers_on_different_nodes_get_an_assumption(tmp_path, first, second, is_doubtful):
     setup = set_up(tmp_path, {"app": writer(first), "cron": writer(second, command="cron")})
-    assert len(list(describe_separated_writers(setup))) == is_doubtful
+    assert len(list(list_separate_files_assumptions(setup))) == is_doubtful
 
 
 def test_instances_of_one_program_get_an_assumption(tmp_path):
     setup = set_up(tmp_path, {name: writer(f"node.hostname == {name}") for name in ("w1", "w2")})
-    assert not list(describe_separated_writers(setup))
     (assumption,) = list_separate_files_assumptions(setup)
     assert "w1, w2 don't need each other's files" in assumption
 
@@ -42,13 +40,15 @@ def test_databases_need_a_volume_each(tmp_path):
     database = {"image": "postgres:16", "target": "/var/lib/postgresql/data"}
     services = {name: writer(f"node.hostname == {name}", **database) for name in ("w1", "w2")}
     setup = set_up(tmp_path, services)
-    assert not [*describe_separated_writers(setup), *list_separate_files_assumptions(setup)]
+    assert not list(list_separate_files_assumptions(setup))
 
 
 @pytest.mark.slow
-def test_the_audit_does_not_pass(tmp_path):
+def test_the_suspicion_does_not_change_the_verdict(tmp_path):
     services = {
         "app": writer("node.hostname == w1"),
         "cron": writer("node.hostname == w2", command="cron"),
     }
-    assert audited(tmp_path, services).decide_verdict() == "undecided"
+    report = audited(tmp_path, services)
+    assert report.decide_verdict() == "pass"
+    assert any("don't need each other's files" in caveat for caveat in report.caveats)

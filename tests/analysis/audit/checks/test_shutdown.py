@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.checks.shutdown import list_job_time_assumptions, list_shutdown_probes
+from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
 from simswarm.analysis.audit.services.lifetime import is_queue_worker
 from simswarm.swarm.model.specs import ContainerSpec
 from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
@@ -64,25 +64,3 @@ def test_the_run_confirms_the_kill(tmp_path, service, image, fix, is_assumed):
     (finding,) = run_experiments(setup, [probe])
     assert (finding.severity, finding.check) == ("blip", "stop-timeout")
     assert (list(probe.fix_keys.values()), bool(finding.assumptions)) == (fix, is_assumed)
-
-
-@pytest.mark.parametrize(("period", "count"), [("11s", 1), ("1m", 0)])
-def test_a_short_grace_period_of_a_worker_is_named_as_an_assumption(tmp_path, period, count):
-    setup = set_up(tmp_path, {"app": WORKER | {"stop_grace_period": period}})
-    assert len(list(list_job_time_assumptions(setup))) == count
-
-
-@pytest.mark.parametrize(
-    ("keys", "expected"),
-    [
-        ({"stop_signal": "SIGQUIT"}, ["the jobs of app are safe to abort"]),
-        ({"command": "sh -c 'wait-for db; celery -A shop worker'"}, ["the stop signal reaches"]),
-        ({"command": "sh -c 'wait-for db; exec celery -A shop worker'"}, []),
-        ({"command": "celery -A shop worker -c 4"}, []),
-    ],
-)
-def test_a_worker_that_may_not_stop_gracefully_gets_an_assumption(tmp_path, keys, expected):
-    setup = set_up(tmp_path, {"app": WORKER | {"stop_grace_period": "2m"} | keys})
-    assumptions = list(list_job_time_assumptions(setup))
-    assert len(assumptions) == len(expected)
-    assert all(map(str.startswith, assumptions, expected))
