@@ -95,8 +95,6 @@ def write_override_files(
         commands = format_label_commands(changes.pins, nodes, prefix=files[0].origin.missing_prefix)
         for command in (*commands, *(file.deploy_command for file in with_fixes)):
             print_detail(f"  {command}", wrap=False)
-    if edited := [file for file in files if file.origin.select(changes.by_hand)]:
-        print_detail(f"manual edits remain; see the comments in {_join_paths(edited)}")
     # A stack that is written inside a scenario has no file to which an override could be added.
     is_inline = any(source.base for file in files for source in file.origin.sources)
     if with_fixes and not is_inline:

@@ -63,9 +63,8 @@ def test_the_verbose_report_keeps_the_label_and_does_not_suggest_itself(audit):
     assert "\nnext    --fix fixes.yml writes the tested fixes\n" in text
 
 
-def test_fix_prints_the_manual_edits_and_the_next_audit(audit):
+def test_fix_prints_the_next_audit(audit):
     _, text = audit("web.yml --fix fixes.yml")
-    assert "manual edits remain" in text
     assert text.endswith("  simswarm audit web.yml,fixes.yml --nodes 1\n")
 
 
@@ -78,12 +77,6 @@ def test_the_next_audit_has_the_same_options_without_secret_values(audit):
 
 def test_the_verdict_has_the_given_name_of_the_stack(audit):
     assert "FAIL    saas: " in audit("saas=web.yml")[1]
-
-
-def test_a_fix_that_was_tested_with_a_health_check_says_that_the_user_must_add_it(audit):
-    _, text = audit("web.yml")
-    assert "(tested with manual edits" in text
-    assert "manual    add the health check of web to the stack file" in text
 
 
 def test_an_override_without_fixes_says_so(audit):

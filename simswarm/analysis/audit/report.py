@@ -22,6 +22,7 @@ from simswarm.analysis.audit.experiments.weakness import (
     compute_downtime,
 )
 from simswarm.analysis.audit.fixes.changes import Changes
+from simswarm.analysis.audit.fixes.proposal import Suggestion
 from simswarm.analysis.audit.fixes.trials import Fix
 from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
 from simswarm.analysis.audit.services.profiles import Profile
@@ -59,6 +60,8 @@ class Entry:
     """False if the stack given with `--against` has the same finding, at least as severe."""
     is_actionable: bool
     """False if no safe change to the stack file removes the finding. `advice` then says why."""
+    suggestion: Suggestion | None = None
+    """The `advice` as values, if it includes settings or a health check."""
 
     @property
     def is_caused_by_deploy(self) -> bool:
@@ -200,11 +203,7 @@ class Report:
         return {
             "text": fix.description,
             "override": _build_stack_file(origin.select(changes.override), origin.version),
-            "by_hand": _build_stack_file(
-                origin.select(changes.by_hand), changes.version or origin.version
-            )
-            if changes.by_hand
-            else None,
+            "by_hand": None,
             "labels": [pin.label for pin in changes.pins],
             "holds": fix.holds,
             "left": fix.left and fix.left.message,

@@ -110,7 +110,8 @@ def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
 
 def _is_brief_downtime(report: Report, entry: Entry, threshold: Threshold) -> bool:
     is_tabulated = entry.finding.severity == "blip" and entry.finding.check in _TABULATED_CHECKS
-    needs_attention = _has_own_fix(report, entry) or threshold.is_exceeded_by(entry)
+    is_suggested = entry.suggestion is not None and entry.finding.check == "deploy-loses-requests"
+    needs_attention = is_suggested or _has_own_fix(report, entry) or threshold.is_exceeded_by(entry)
     return is_tabulated and not (needs_attention or entry.accepted)
 
 
@@ -121,8 +122,8 @@ def _has_own_fix(report: Report, entry: Entry) -> bool:
     for other in report.entries:
         is_release = other.finding.key == ("broken-release", entry.finding.service)
         if is_release and other.fix is not None and _find_default(report, other) is None:
-            keys = other.fix.changes.complete
-            return deep_merge(keys, entry.fix.changes.complete) != keys
+            keys = other.fix.changes.override
+            return deep_merge(keys, entry.fix.changes.override) != keys
     return True
 
 

@@ -24,6 +24,7 @@ class Expected:
 
 
 EXPECTED = {
+    "blind-rollback.yml": Expected(1, ("broken-release",), ("failure_action",)),
     "careful.yml": Expected(0),
     "config-folder.yml": Expected(1, ("data-left-behind", "never-restarted")),
     "external-default.yml": Expected(1, ("broken-release",)),
@@ -37,6 +38,7 @@ EXPECTED = {
     "no-common-network.yml": Expected(1, ("unreachable",)),
     "one-manager.yml": Expected(1, ("moving-address",)),
     "only-a-job.yml": Expected(0),
+    "peer-discovery.yml": Expected(1, ("broken-release",), ("healthcheck", "start-first")),
     "replica-set.yml": Expected(0),
     "runs-once.yml": Expected(3, (), ("condition",)),
     "two-servers.yml": Expected(1, ("two-writers",)),

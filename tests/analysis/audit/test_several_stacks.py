@@ -10,8 +10,6 @@ from simswarm.analysis.audit.experiments.kinds import Baseline
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.analysis.audit.fixes.changes import combine_proposals
-from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments, select_stacks
@@ -20,6 +18,7 @@ from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
 from tests.analysis.audit.audited import InProcess
+from tests.analysis.audit.fixes.test_fixes import propose
 
 DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
 WEB = {"image": "web:1"}
@@ -217,13 +216,10 @@ def test_settings_for_a_service_without_its_prefix_get_a_warning():
 
 
 def test_an_old_version_restricts_only_the_fixes_of_its_own_stack():
-    audit_input = read(old=stack({"web": WEB}, version="3.3"), new=stack({"web": WEB}))
-    proposal = Proposal("", {("deploy", "update_config", "order"): "start-first"})
-    chosen = [("old_web", proposal), ("new_web", proposal)]
-    changes = combine_proposals(chosen, audit_input.origins)
-    assert (list(changes.by_hand), list(changes.override)) == (["old_web"], ["new_web"])
-    changed = audit_input.with_version(changes.version).with_override(changes.complete, {})
-    assert [content.get("version") for content in changed.stacks.values()] == ["3.4", None]
+    services = {"web": WEB | {"image": "nginx:1", "ports": ["80"], "healthcheck": {"test": "ok"}}}
+    audit_input = read(old=stack(services, version="3.3"), new=stack(services))
+    changes = propose(audit_input, ["deploy-loses-requests"], ["old_web", "new_web"])
+    assert list(changes.override) == ["new_web"]
 
 
 @pytest.mark.slow

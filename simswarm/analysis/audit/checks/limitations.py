@@ -1,8 +1,8 @@
 """Identifies the findings that no safe change to the stack file can remove.
 
-Such a limitation is reported in one line, and fails the audit only with `--strict`. Rolling back a
-service with data, moving its storage and replicating it do not count as safe changes. Every other
-finding is actionable, even if the user has to write the change.
+Such a limitation is reported in one line, and fails the audit only with `--strict`. Turning on the
+rollback of a service with data, moving its storage and replicating it do not count as safe changes.
+Every other finding is actionable, even if the user has to write the change.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from simswarm.scenario.traefik.settings import mounts_docker_socket
 _ONLY_NODE = "everything stops while the only node is down"
 _TWO_NODES = "a swarm needs three nodes to survive the failure of a manager"
 NO_ROLLBACK = "a bad release stays down; a rollback may damage the data"
+STOPS_FIRST = "the old task must stop before the new one starts"
 _HOLDS_STATE = "brief downtimes; a second task may not be safe"
 _QUORUM_SIZE = 3
 """The fewest nodes on which a majority survives the failure of any one node."""
@@ -39,10 +40,20 @@ def explain_limitation(setup: Setup, finding: Finding) -> str | None:
         case "single-node" | "single-zone" | "patching" if finding.severity == "outage":
             return _explain_node_dependence(setup, finding, profile)
         case "broken-release" if profile.storage.has_versioned_data:
-            return None if _has_equivalent_replicas(profile) else NO_ROLLBACK
+            return _explain_broken_release(finding, profile)
         case "single-replica" | "patching" | "deploy-loses-requests":
             return _HOLDS_STATE if must_run_alone(profile) else None
     return None
+
+
+def _explain_broken_release(finding: Finding, profile: Profile) -> str | None:
+    """Return the reason why no setting protects a service with data from a broken release."""
+    if _has_equivalent_replicas(profile):
+        return None
+    if not profile.may_roll_back:
+        return NO_ROLLBACK
+    # After an outage, the rollback that the file asks for didn't happen.
+    return None if finding.severity == "outage" else STOPS_FIRST
 
 
 def _has_equivalent_replicas(profile: Profile) -> bool:

@@ -10,8 +10,6 @@ from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, REPLIC
 
 Keys = Mapping[tuple[str, ...], Any]
 """Compose settings of a service, as a mapping from the path of each key to its value."""
-YOUR_COMMAND = "YOUR COMMAND"
-HEALTH_TEST_KEY = ("healthcheck", "test")
 STOP_FIRST: Keys = {(*UPDATE_KEY, "order"): "stop-first"}
 
 
@@ -33,6 +31,18 @@ class Pin:
 
 
 @dataclass(frozen=True)
+class Suggestion:
+    """Settings that are shown but not tested, because the user must do something else first."""
+
+    prerequisite: str
+    """What the user must do, such as `add a health check`."""
+    keys: Keys
+    """The settings to add then; empty if the prerequisite is enough."""
+    caveat: str = ""
+    """The harm that following the suggestion can do to some programs."""
+
+
+@dataclass(frozen=True)
 class Proposal:
     """A proposed change to a service that may resolve a finding.
 
@@ -48,6 +58,8 @@ class Proposal:
     """A weaker change to test instead if the cluster has no capacity for this one."""
     is_limitation: bool = False
     """True if no safe change to the stack file removes the finding. `description` then says why."""
+    suggestion: Suggestion | None = None
+    """The advice in `description` as values, if it includes settings or a health check."""
 
     @property
     def needs_capacity(self) -> bool:

@@ -20,7 +20,7 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY, Obstacle
 from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
-from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal
+from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal, Suggestion
 from simswarm.analysis.audit.fixes.releases import choose_start_period, propose_release_fix
 from simswarm.analysis.audit.fixes.safety import (
     AFTER_PIN,
@@ -34,6 +34,7 @@ from simswarm.analysis.audit.fixes.safety import (
     is_restart_triggering_key,
 )
 from simswarm.analysis.audit.inputs.mount_mistakes import advise_on_one_letter_volume
+from simswarm.analysis.audit.inputs.origin import find_origin, is_older_format
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
@@ -71,6 +72,8 @@ _ROOM_ADVICE = {
     "host-mode port": "publish the port in ingress mode",
 }
 """The alternative to a further node, by the scheduler's reason for rejecting the present ones."""
+_INTRODUCED_IN = {"order": "3.4", "start_period": "3.4", "preferences": "3.3"}
+"""The Compose file version that introduced each key, newest first."""
 
 
 def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Proposal]:
@@ -102,6 +105,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
             gets_pin=profile.name in pins,
             gets_stop_first=_needs_stop_first(setup, findings, profile),
         )
+        proposal = _withhold_if_version_is_too_old(setup, profile, proposal)
         result[finding.key] = _withhold_if_input_is_missing(setup, profile, proposal)
     return result
 
@@ -194,11 +198,32 @@ def _needs_stop_first(setup: Setup, findings: Sequence[Finding], profile: Profil
     )
 
 
+def _withhold_if_version_is_too_old(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:
+    """Replace a change that the stack file's `version` forbids with its fallback, or advice."""
+    suggestion = proposal.suggestion
+    keys = proposal.keys if suggestion is None else suggestion.keys
+    names = {path[-1] for path in keys}
+    needed = next((since for name, since in _INTRODUCED_IN.items() if name in names), None)
+    origin = find_origin(setup.audit_input.origins, profile.name)
+    if not is_older_format(origin.loaded_version, needed):
+        return proposal
+    if proposal.fallback is not None:
+        return proposal.fallback
+    step = f'raise the version of all files to "{needed}"'
+    if suggestion is None:
+        restarts = any(map(is_restart_triggering_key, keys))
+        is_unsafe = restarts and not is_data_safe_during_restart(setup, profile)
+        suggestion = Suggestion(step, keys, UNSAFE if is_unsafe else "")
+    else:
+        suggestion = replace(suggestion, prerequisite=f"{step}, {suggestion.prerequisite}")
+    return Proposal(f"{step}, then: {proposal.description}", suggestion=suggestion)
+
+
 def _guard_against_restart(
     setup: Setup, profile: Profile, proposal: Proposal, *, gets_pin: bool, gets_stop_first: bool
 ) -> Proposal:
     """Add the condition under which a change is safe, or turn the change into advice."""
-    may_run_again = bool(proposal.keys) and profile.may_run_once
+    may_run_again = bool(proposal.keys or proposal.suggestion) and profile.may_run_once
     if any(map(is_restart_triggering_key, proposal.keys)):
         if gets_pin:
             proposal = replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")

@@ -1,15 +1,19 @@
-"""Proposes the update settings and health checks that make releases safe."""
+"""Proposes the update settings that make releases safe.
+
+A health check is only ever suggested: its command and its side effects depend on the program.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
-from simswarm.analysis.audit.checks.limitations import NO_ROLLBACK
+from simswarm.analysis.audit.checks.limitations import NO_ROLLBACK, STOPS_FIRST
 from simswarm.analysis.audit.experiments.kinds import BROKEN_RELEASE_LIFETIME
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import UPDATE_KEY
-from simswarm.analysis.audit.fixes.proposal import HEALTH_TEST_KEY, YOUR_COMMAND, Proposal
+from simswarm.analysis.audit.fixes.proposal import Proposal, Suggestion
 from simswarm.analysis.audit.fixes.safety import (
     IF_CAPACITY,
     IF_STATELESS,
@@ -20,7 +24,7 @@ from simswarm.analysis.audit.fixes.safety import (
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
 from simswarm.scenario.traefik.settings import read_provider
-from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
+from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 _NO_FAILURE_RATIO = 0.001
@@ -41,35 +45,76 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
         profile.may_hold_state or needs_own_node or is_capacity_unknown(setup, profile)
     )
     lacks_health_check = profile.route is not None and not profile.has_health_check
-    can_roll_back = not profile.storage.has_versioned_data
-    # Without a rollback, only a health check can keep requests away from the broken task.
-    needs_health_check = is_broken and lacks_health_check and not can_roll_back
-    if needs_health_check and not is_data_safe_during_restart(setup, profile):
-        return Proposal(f"a health check, which pauses the release; {UNSAFE}")
-    proposal = _build_update_settings(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
+    # A host port closes with its task, however healthy the other tasks are.
+    closes_port = bool(host_ports(profile.spec) and profile.route and not profile.route.path[1:])
+    can_serve_meanwhile = _has_spare_task(profile, can_overlap=can_overlap) and not closes_port
+    # Only a health check keeps requests away from a task that is starting, or that stays broken.
+    if lacks_health_check and (not profile.may_roll_back if is_broken else can_serve_meanwhile):
+        return _suggest_health_check(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
+    build = partial(
+        _build_update_settings,
+        setup,
+        profile,
+        is_broken=is_broken,
+        is_checked=profile.has_health_check,
+    )
+    proposal = build(can_overlap=can_overlap)
     if proposal.needs_capacity and is_broken:
-        fallback = _build_update_settings(setup, profile, is_broken=True, can_overlap=False)
+        fallback = build(can_overlap=False)
         return replace(proposal, fallback=fallback if fallback.keys else None)
     if proposal.keys:
         return proposal
+    if lacks_health_check and can_serve_meanwhile:
+        return _suggest_health_check(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
     if is_broken and profile.storage.has_versioned_data:
-        return Proposal(NO_ROLLBACK, is_limitation=True)
+        return Proposal(STOPS_FIRST if profile.may_roll_back else NO_ROLLBACK, is_limitation=True)
     if profile.tasks == 1 and not can_overlap:
         storage = profile.storage
         if profile.is_bound_to_node_address or storage.has_data_mount or storage.is_store:
-            return Proposal("the old task must stop before the new one starts", is_limitation=True)
-        condition = IF_STATELESS if profile.may_hold_state else IF_CAPACITY
-        check = "" if profile.has_health_check else "a health check and "
-        return Proposal(f"{check}order: start-first, {condition}")
+            return Proposal(STOPS_FIRST, is_limitation=True)
+        advice = f"order: start-first, {IF_STATELESS if profile.may_hold_state else IF_CAPACITY}"
+        if not profile.has_health_check:
+            advice = f"a health check and {advice}; {_warn_of_peer_discovery(profile)}"
+        return Proposal(advice)
     if host_ports(profile.spec):
         return Proposal("publish the port in ingress mode; a host port closes with its task")
     return Proposal('none found; the guide "Deploy without losing a request" has other causes')
 
 
-def _build_update_settings(
+def _has_spare_task(profile: Profile, *, can_overlap: bool) -> bool:
+    """Return True if another task can serve while one task of a service is replaced."""
+    return can_overlap or profile.tasks > 1 or profile.starts_first
+
+
+def _suggest_health_check(
     setup: Setup, profile: Profile, *, is_broken: bool, can_overlap: bool
 ) -> Proposal:
-    """Return the safe update settings that a service lacks; `keys` is empty if there are none."""
+    """Return advice to add a health check, with the settings that help only together with it."""
+    settings = _build_update_settings(
+        setup, profile, is_broken=is_broken, is_checked=True, can_overlap=can_overlap
+    )
+    caveat = _warn_of_peer_discovery(profile)
+    if not is_data_safe_during_restart(setup, profile):
+        caveat += f"; {UNSAFE}"
+    suggestion = Suggestion("add a health check", settings.keys, caveat)
+    also = f", and set {settings.description}" if settings.keys else ""
+    return Proposal(f"{suggestion.prerequisite}{also}; {caveat}", suggestion=suggestion)
+
+
+def _warn_of_peer_discovery(profile: Profile) -> str:
+    return (
+        "Swarm's DNS lists only healthy tasks, so a program that needs "
+        f"tasks.{profile.name} in order to start never becomes healthy"
+    )
+
+
+def _build_update_settings(
+    setup: Setup, profile: Profile, *, is_broken: bool, is_checked: bool, can_overlap: bool
+) -> Proposal:
+    """Return the safe update settings that a service lacks; `keys` is empty if there are none.
+
+    `is_checked` is True if the settings are for the service with a health check.
+    """
     update = profile.spec.update or UpdateConfig(parallelism=1)
     keys: dict[tuple[str, ...], Any] = {}
     parts, tradeoff = [], []
@@ -78,19 +123,9 @@ def _build_update_settings(
         keys[*UPDATE_KEY, key] = value
         parts.append(f"{key}: {value}")
 
-    # Adding a health check replaces the tasks, which empties a store without a volume.
-    can_restart = is_data_safe_during_restart(setup, profile)
-    has_spare_task = can_overlap or profile.tasks > 1 or profile.starts_first
-    check_helps = has_spare_task or is_broken
-    if not profile.has_health_check and profile.route and check_helps and can_restart:
-        keys |= {HEALTH_TEST_KEY: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
-        keys["healthcheck", "start_period"] = f"{choose_start_period(setup, profile) // SECOND}s"
-        parts.append("a health check")
-        if not has_spare_task:
-            tradeoff.append(
-                f"the health check of {profile.name} also detects a release that hangs instead of "
-                "exiting, but lengthens each downtime by up to its interval"
-            )
+    # Without a health check, the old task stops as soon as the new container has started.
+    can_overlap = can_overlap and is_checked
+    is_seamless = is_checked and _has_spare_task(profile, can_overlap=can_overlap)
     if can_overlap and not profile.starts_first:
         set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
@@ -100,14 +135,13 @@ def _build_update_settings(
     elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
         set_update_key("parallelism", 1)
     if is_broken:
-        if not profile.storage.has_versioned_data:
+        if profile.may_roll_back:
             if update.failure_action != FailureAction.ROLLBACK:
                 set_update_key("failure_action", "rollback")
         elif update.failure_action == FailureAction.CONTINUE:
             set_update_key("failure_action", "pause")
-        is_checked = profile.has_health_check or HEALTH_TEST_KEY in keys
         # Without a health check, the update moves on before the first broken task has failed.
-        needs_delay = profile.storage.has_versioned_data and profile.tasks > 1 and not is_checked
+        needs_delay = not profile.may_roll_back and profile.tasks > 1 and not is_checked
         if needs_delay and update.delay < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("delay", format_duration(2 * BROKEN_RELEASE_LIFETIME))
             tradeoff.append("a deploy takes longer")
@@ -116,7 +150,7 @@ def _build_update_settings(
             set_update_key("monitor", format_duration(2 * BROKEN_RELEASE_LIFETIME))
         if update.max_failure_ratio * profile.tasks >= 1:
             set_update_key("max_failure_ratio", _NO_FAILURE_RATIO)
-    elif profile.is_polled and has_spare_task and (label := _get_virtual_ip_label(setup, profile)):
+    elif profile.is_polled and is_seamless and (label := _get_virtual_ip_label(setup, profile)):
         keys["deploy", "labels", label] = "true"
         parts.append(f"the label {label}")
         tradeoff.append("load balancing moves from Traefik to Swarm")

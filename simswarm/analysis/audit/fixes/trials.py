@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from simswarm.analysis.audit.checks.acceptance import find_acceptance_reason
 from simswarm.analysis.audit.checks.findings import Finding, Key
-from simswarm.analysis.audit.experiments.kinds import Experiment, Release, TaskExit
+from simswarm.analysis.audit.experiments.kinds import Release, TaskExit
 from simswarm.analysis.audit.experiments.setup import Setup, build_setup
 from simswarm.analysis.audit.experiments.weakness import compute_downtime
 from simswarm.analysis.audit.fixes.changes import Changes, combine_proposals
 from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.fixes.safety import UNSAFE
-from simswarm.analysis.audit.inputs.origin import StackOrigin
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.rounds import ExperimentRunner
 
@@ -31,21 +29,12 @@ class Fix:
     changes: Changes
     left: Finding | None
     """The finding that remains after the fix, or None if the fix resolves it."""
-    left_by_override: Finding | None
-    """The finding that remains if only the override file is applied, without the manual edits in
-    `changes.by_hand`.
-    """
     tradeoff: tuple[str, ...]
 
     @property
     def holds(self) -> bool:
         """True if the fix resolves the finding."""
         return self.left is None
-
-    @property
-    def test_label(self) -> str:
-        """The fix's label in a report, which shows if the test covered more than the override."""
-        return "tested with manual edits" if self.changes.by_hand else "tested"
 
 
 @dataclass(frozen=True)
@@ -75,14 +64,11 @@ def try_proposals(
     while True:
         for key in _find_unpinned_proposals(chosen, proposed):
             advice[key] = f"{chosen.pop(key).description}; {UNSAFE}"
-        changes = combine_proposals(
-            ((key[1] or "", proposal) for key, proposal in chosen.items()),
-            audit_input.origins,
-        )
+        changes = combine_proposals((key[1] or "", proposal) for key, proposal in chosen.items())
         if not chosen:
             return FixResults({}, advice, changes)
         setup = _omit_services_without_results(setup, original, chosen)
-        trial = _run_trial(runner, setup, changes.complete, changes.labels, changes.version)
+        trial = _run_trial(runner, setup, changes)
         _repeat_task_exits(runner, trial, [before[key] for key in chosen])
         withdrawn = dict(_find_proposals_to_drop(chosen, original, trial))
         if not withdrawn:
@@ -92,20 +78,8 @@ def try_proposals(
                 chosen[key] = fallback
             else:
                 advice[key] = reason
-    if not changes.by_hand:
-        override_trial = trial
-    elif not changes.override:
-        override_trial = original
-    else:
-        reported = [
-            before[key].experiment
-            for key, proposal in chosen.items()
-            if _is_partly_manual(key, proposal, audit_input.origins)
-        ]
-        override_trial = _run_override_trial(runner, setup, changes, reported)
     fixes = {
-        key: _build_tested_fix(key, proposal, original, trial, override_trial)
-        for key, proposal in chosen.items()
+        key: _build_tested_fix(key, proposal, original, trial) for key, proposal in chosen.items()
     }
     return FixResults(fixes, advice, changes)
 
@@ -122,14 +96,8 @@ def _omit_services_without_results(
     return build_setup(setup.audit_input.without_services(omitted)) if omitted else setup
 
 
-def _run_trial(
-    runner: ExperimentRunner,
-    setup: Setup,
-    keys: Mapping[str, Any],
-    labels: Mapping[str, str],
-    version: str | None,
-) -> StackResults:
-    changed = build_setup(setup.audit_input.with_version(version).with_override(keys, labels))
+def _run_trial(runner: ExperimentRunner, setup: Setup, changes: Changes) -> StackResults:
+    changed = build_setup(setup.audit_input.with_override(changes.override, changes.labels))
     return runner.run_all(StackResults(changed), "testing the fixes")
 
 
@@ -140,23 +108,6 @@ def _repeat_task_exits(
     if trial.setup.baseline is not None:
         exits = [item.experiment for item in findings if isinstance(item.experiment, TaskExit)]
         runner.run(trial, (item for item in exits if item.service in trial.setup.profiles))
-
-
-def _run_override_trial(
-    runner: ExperimentRunner, setup: Setup, changes: Changes, experiments: Sequence[Experiment]
-) -> StackResults:
-    """Repeat experiments with only the override file applied, without the manual edits."""
-    keys, labels = changes.override, changes.labels
-    releases = [experiment for experiment in experiments if isinstance(experiment, Release)]
-    if len(releases) < len(experiments):
-        # Which node failure is the worst depends on the placement, so all must be repeated.
-        return _run_trial(runner, setup, keys, labels, None)
-    changed = build_setup(setup.audit_input.with_override(keys, labels))
-    trial = StackResults(changed)
-    if releases and runner.observe_baseline(trial):
-        running = trial.setup.profiles
-        runner.run(trial, (item for item in releases if item.service in running))
-    return trial
 
 
 def _find_unpinned_proposals(
@@ -224,12 +175,6 @@ def _find_inconclusive_reason(
     )
 
 
-def _is_partly_manual(key: Key, proposal: Proposal, origins: Sequence[StackOrigin]) -> bool:
-    """Return True if a proposal has both keys for the override file and edits to make by hand."""
-    changes = combine_proposals([(key[1] or "", proposal)], origins)
-    return bool(changes.by_hand and changes.override)
-
-
 def _is_improvement(after: Finding, before: Finding) -> bool:
     return before.is_worse_than(after) or after.seconds < before.seconds
 
@@ -257,18 +202,10 @@ def _describe_dependent_outages(side_effects: Sequence[Finding]) -> list[str]:
 
 
 def _build_tested_fix(
-    key: Key,
-    proposal: Proposal,
-    original: StackResults,
-    trial: StackResults,
-    override_trial: StackResults,
+    key: Key, proposal: Proposal, original: StackResults, trial: StackResults
 ) -> Fix:
-    """Build the `Fix` for a tested proposal.
-
-    `trial` is the result with all changes applied; `override_trial` is the result with only the
-    override file, without the manual edits.
-    """
-    own_changes = combine_proposals([(key[1] or "", proposal)], original.setup.audit_input.origins)
+    """Build the `Fix` for a proposal; `trial` is the result with all changes applied."""
+    own_changes = combine_proposals([(key[1] or "", proposal)])
     side_effects = _find_fix_side_effects(original, trial)
     effects = [effect for effect in side_effects if effect.service == key[1]]
     costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]
@@ -283,13 +220,9 @@ def _build_tested_fix(
         seconds = compute_downtime(trial.observations[Release(key[1], "broken")].services[key[1]])
         if seconds > 0:
             costs.append("a broken release still causes a short downtime")
-    remaining_with_override = (
-        override_trial.findings.get(key) if own_changes.by_hand and own_changes.override else None
-    )
     return Fix(
         proposal.description,
         own_changes,
         remaining,
-        remaining_with_override,
         tuple(dict.fromkeys((*costs, *proposal.tradeoff))),
     )

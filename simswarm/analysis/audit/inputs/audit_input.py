@@ -170,10 +170,8 @@ class AuditInput:
         data = remove_service_references(self.data, services, Services(self.scenario))
         return replace(self, data=data, stacks=stacks)
 
-    def with_version(self, needed: str | None) -> AuditInput:
+    def with_version(self, needed: str) -> AuditInput:
         """Return a copy in which each stack with an older format has the `version` `needed`."""
-        if needed is None:
-            return self
         stacks = deepcopy(dict(self.stacks))
         for stack in self.scenario.stack:
             if is_older_format(stack.config.version, needed):

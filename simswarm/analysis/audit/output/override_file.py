@@ -1,4 +1,4 @@
-"""Formats the fixes of an audit as an override file, with the commands and edits that it needs."""
+"""Formats the fixes of an audit as an override file, with the commands that it needs."""
 
 from __future__ import annotations
 
@@ -6,38 +6,14 @@ import shlex
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 
-from simswarm.analysis.audit.fixes.changes import Changes
-from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND, Pin
-from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER, StackOrigin, is_older_format
+from simswarm.analysis.audit.fixes.proposal import Pin
+from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER, StackOrigin
 from simswarm.analysis.audit.report import Report
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_flow_style, format_scalar
 
 Nodes = Mapping[str, str]
 """The host name of the real node that currently runs each service."""
-
-
-def format_manual_edits(changes: Changes, origins: Iterable[StackOrigin]) -> Iterator[str]:
-    """Yield the edits that the user must make manually in the given stacks, as a diff."""
-    edited = [(origin, edits) for origin in origins if (edits := origin.select(changes.by_hand))]
-    if not edited:
-        return
-    yield "Make these edits manually; the override file cannot include them:"
-    for origin, edits in edited:
-        if origin.name:
-            yield f"  --- {origin.files[0]}"
-        if is_older_format(origin.loaded_version, changes.version):
-            yield f"  -version: {format_flow_style(origin.version)}"
-            yield f"  +version: {format_flow_style(changes.version)}    # in all files"
-        yield "   services:"
-        for service, keys in edits.items():
-            yield f"     {format_scalar(service)}:"
-            yield from (f"  +    {key}: {format_flow_style(value)}" for key, value in keys.items())
-    if any(YOUR_COMMAND in format_flow_style(edits) for _, edits in edited):
-        yield (
-            f"  {YOUR_COMMAND} must succeed only if the server responds, e.g. curl -f "
-            "http://localhost/"
-        )
 
 
 def format_label_commands(pins: Iterable[Pin], nodes: Nodes, *, prefix: str) -> Iterator[str]:
@@ -73,7 +49,6 @@ def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes
         remarks += [f"  {line}" for line in (*commands, deploy)]
     else:
         remarks += ["This file contains no fix, so you don't need to deploy it."]
-    remarks += format_manual_edits(changes, [origin])
     remarks += _format_remaining_findings(report, origin)
     lines = [f"# {' '.join(line.splitlines())}" for line in remarks]
     if origin.version is not None:

@@ -16,14 +16,11 @@ from typing import Any
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Crash
 from simswarm.analysis.audit.experiments.weakness import (
-    INDEFINITE,
     SEVERITY_NOUNS,
     ServiceImpact,
     format_seconds,
 )
-from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.fixes.trials import Fix
-from simswarm.analysis.audit.output.override_file import format_manual_edits
 from simswarm.analysis.audit.report import COLUMNS, Cell, Entry, Report, describe_hidden_downtimes
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.files.problems import Place
@@ -70,7 +67,6 @@ class TextReport:
         yield from _separate(
             list(self._format_table()),
             *findings,
-            list(format_manual_edits(report.changes, report.origins)),
             list(self._format_unchecked()),
             [
                 *self._format_list("routes", self._list_routes()),
@@ -101,7 +97,6 @@ class TextReport:
         yield from self._format_field("cause", group.entries[0].finding.cause)
         yield from self._format_assumptions(group.entries)
         yield from self._format_fields("fix", _describe_fixes(group))
-        yield from self._format_field("manual", _describe_manual_edits(group))
         yield from self._format_tradeoffs(group.entries)
 
     def _format_default(self, group: Group) -> Iterator[str]:
@@ -118,7 +113,6 @@ class TextReport:
         advised = Group(tuple(entry for entry in group.entries if entry.fix is None))
         advice = _describe_fixes(advised, names_services=True)
         yield from self._format_fields("fix", [*_describe_changed_keys(group), *advice])
-        yield from self._format_field("manual", _describe_manual_edits(group))
         yield from self._format_field("remains", _join_unique(_describe_remaining(group)))
         yield from self._format_tradeoffs(group.entries)
 
@@ -333,24 +327,10 @@ def _describe_fixes(group: Group, *, names_services: bool = False) -> Iterator[s
 
 def _describe_remainder(fix: Fix) -> str:
     if fix.left is None:
-        return fix.test_label
+        return "tested"
     if fix.left.severity == "blip":
-        return f"{fix.test_label}: a short downtime remains"
-    return f"{fix.test_label}, but {fix.left.message}"
-
-
-def _describe_manual_edits(group: Group) -> str:
-    """Describe the parts of a group's fixes that the override file lacks; "" if there are none."""
-    services_by_edit: dict[str, dict[str, None]] = {}
-    for fix in (entry.fix for entry in group.entries if entry.fix is not None):
-        for service, keys in fix.changes.by_hand.items():
-            for parent, key, _ in _flatten(keys):
-                edit = "health check" if parent == "healthcheck" else f"{parent}.{key}"
-                services_by_edit.setdefault(edit, {})[service] = None
-    edits = [f"the {edit} of {', '.join(names)}" for edit, names in services_by_edit.items()]
-    if not edits:
-        return ""
-    return f"add {' and '.join(edits)} to the stack file; --fix writes only a comment"
+        return "tested: a short downtime remains"
+    return f"tested, but {fix.left.message}"
 
 
 def _describe_changed_keys(group: Group) -> Iterator[str]:
@@ -360,7 +340,7 @@ def _describe_changed_keys(group: Group) -> Iterator[str]:
     for entry in group.entries:
         if entry.fix is None:
             continue
-        for service, keys in entry.fix.changes.complete.items():
+        for service, keys in entry.fix.changes.override.items():
             for parent, key, value in _flatten(keys):
                 services_by_key.setdefault((parent, key, value), {})[service] = None
                 fixes_by_key.setdefault((parent, key, value), []).append(entry.fix)
@@ -376,10 +356,10 @@ def _describe_changed_keys(group: Group) -> Iterator[str]:
         if len(group.services) > 1:
             line = f"{'all' if names == ', '.join(group.services) else names}: {line}"
         fixes = fixes_by_line[names, parent]
-        result = next((fix for fix in fixes if fix.changes.by_hand), fixes[0]).test_label
+        result = "tested"
         if not all(fix.holds for fix in fixes):
             result += ": helps"
-        yield line if YOUR_COMMAND in line else f"{line} ({result})"
+        yield f"{line} ({result})"
 
 
 def _describe_remaining(group: Group) -> Iterator[str]:
@@ -404,15 +384,4 @@ def _flatten(keys: Mapping[str, Any], parent: str = "") -> Iterator[tuple[str, s
 
 
 def _describe_test_result(fix: Fix) -> str:
-    result = (
-        "the fix resolves the finding" if fix.left is None else f"improved, but {fix.left.message}"
-    )
-    if fix.left_by_override is None or fix.left_by_override == fix.left:
-        return result
-    seconds = fix.left_by_override.seconds
-    left = (
-        "the finding remains"
-        if seconds == INDEFINITE
-        else f"the impact is {format_seconds(seconds)}"
-    )
-    return f"{result}; without the manual edits below, {left}"
+    return f"improved, but {fix.left.message}" if fix.left else "the fix resolves the finding"

@@ -28,6 +28,7 @@ from simswarm.scenario.model.applications import Application
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
+    FailureAction,
     Replicated,
     RestartPolicy,
     ServiceSpec,
@@ -124,6 +125,13 @@ class Profile:
     def starts_first(self) -> bool:
         """True if an update starts each new task before it stops the old one."""
         return self.spec.update is not None and self.spec.update.order == UpdateOrder.START_FIRST
+
+    @property
+    def may_roll_back(self) -> bool:
+        """True if the stack file asks for an automatic rollback, or one can't damage any data."""
+        update = self.spec.update
+        is_requested = update is not None and update.failure_action == FailureAction.ROLLBACK
+        return is_requested or not self.storage.has_versioned_data
 
     @property
     def stops_all_tasks_at_once(self) -> bool:

@@ -147,7 +147,7 @@ def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task
     report = audited(tmp_path, services, cluster=SMALL)
     (pin,) = report.changes.pins
     pinned = {"deploy": {"placement": {"constraints": [f"node.labels.{pin.label} == true"]}}}
-    assert report.changes.complete == dict.fromkeys("abc", pinned)
+    assert report.changes.override == dict.fromkeys("abc", pinned)
     assert "the pinned node is a single point of failure" in report.entries[0].fix.tradeoff[0]
 
 
@@ -185,7 +185,7 @@ def test_replicas_whose_data_cannot_be_pinned_are_not_restarted_by_a_fix(tmp_pat
     service = worker(restart_policy={"condition": "on-failure"}) | {"volumes": ["data:/x"]}
     report = audited(tmp_path, {"app": service}, cluster=SMALL)
     assert {finding.check for finding in report.findings} == {"data-left-behind", "never-restarted"}
-    assert report.changes.complete == {}
+    assert report.changes.override == {}
 
 
 def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
@@ -202,11 +202,10 @@ def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
 
 def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path):
     web = worker(update_config=None) | {"ports": ["80:80"]}
-    changes = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL).changes
+    web["healthcheck"] = {"test": "ready", "interval": "10s"}
+    report = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL)
     rollback = {"failure_action": "rollback", "monitor": "30s"}
-    assert changes.override == {"web": {"deploy": {"update_config": rollback}}}
-    assert changes.version == "3.4"
-    assert set(changes.by_hand["web"]) == {"healthcheck", "deploy"}
+    assert report.changes.override == {"web": {"deploy": {"update_config": rollback}}}
 
 
 def test_a_check_without_a_conclusive_experiment_is_not_passed(tmp_path):

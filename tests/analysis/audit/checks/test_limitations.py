@@ -88,6 +88,6 @@ def test_replicas_with_data_stop_a_broken_release_without_a_rollback(tmp_path):
 
 
 def test_a_rollback_remains_if_the_cluster_has_no_room_for_start_first(tmp_path):
-    fallback = propose(tmp_path, WEB, "broken-release", "outage").fallback
+    fallback = propose(tmp_path, WEB | {"healthcheck": HEALTH}, "broken-release", "outage").fallback
     assert "rollback" in fallback.keys.values()
     assert not fallback.needs_capacity

@@ -45,9 +45,7 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
         for check in checks
         for name in services
     ]
-    return combine_proposals(
-        ((key[1], fix) for key, fix in build_proposals(setup, found).items()), audit_input.origins
-    )
+    return combine_proposals((key[1], fix) for key, fix in build_proposals(setup, found).items())
 
 
 def app(**deploy):
@@ -75,12 +73,11 @@ def constrained(constraint, **deploy):
 def test_only_a_stateless_replica_that_fits_gets_a_second_task(
     tmp_path, service, scenario, expected
 ):
-    keys = propose(subject_of(tmp_path, {"app": service}, **scenario)).complete["app"]
-    deploy = keys["deploy"]
+    service = service | {"healthcheck": HEALTH}
+    deploy = propose(subject_of(tmp_path, {"app": service}, **scenario)).override["app"]["deploy"]
     assert ("replicas" in deploy, "order" in deploy["update_config"]) == (expected, expected)
     assert deploy["restart_policy"] == {"condition": "any"}
     assert deploy["update_config"]["failure_action"] == "rollback"
-    assert "healthcheck" in keys
 
 
 @pytest.mark.parametrize(
@@ -98,7 +95,7 @@ def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
     web = {"image": "web:1", "depends_on": ["app"], "ports": ["81:80"]}
     web["deploy"] = {"labels": PROXIED}
     audit_input = subject_of(tmp_path, {"app": service, "web": web})
-    assert propose(audit_input, (*CHECKS, "data-left-behind")).complete == {}
+    assert propose(audit_input, (*CHECKS, "data-left-behind")).override == {}
 
 
 @pytest.mark.parametrize(
@@ -120,7 +117,7 @@ def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
 )
 def test_a_fix_replaces_a_task_only_if_its_data_stays(tmp_path, service, expected):
     audit_input = subject_of(tmp_path, {"app": service})
-    assert bool(propose(audit_input, ("never-restarted", "slow-start")).complete) is expected
+    assert bool(propose(audit_input, ("never-restarted", "slow-start")).override) is expected
 
 
 @pytest.mark.parametrize(
@@ -132,7 +129,7 @@ def test_a_fix_replaces_a_task_only_if_its_data_stays(tmp_path, service, expecte
 )
 def test_no_pin_separates_writers_from_each_other_or_from_their_data(tmp_path, other, losing):
     audit_input = subject_of(tmp_path, {"app": {"image": "app:1", **VOLUME}, "other": other})
-    assert propose(audit_input, ["data-left-behind"], losing).complete == {}
+    assert propose(audit_input, ["data-left-behind"], losing).override == {}
 
 
 def describe_fix(audit_input, check, services=("app",)):
@@ -255,7 +252,7 @@ def test_a_changed_stack_keeps_its_label_and_a_copy_is_warned(tmp_path, director
 def test_a_new_override_drops_only_what_the_data_no_longer_needs(tmp_path):
     def replace_without_fixes(service):
         earlier.require_data_protection_kept(
-            subject_of(tmp_path, {"app": service}), combine_proposals((), ())
+            subject_of(tmp_path, {"app": service}), combine_proposals(())
         )
 
     start_first = {"update_config": {"order": "start-first"}}

@@ -2,15 +2,12 @@
 
 import pytest
 
-from simswarm.analysis.audit.fixes.changes import combine_proposals
-from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.own_names import name_own_objects
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from tests.analysis.audit.audited import subject_of
+from tests.analysis.audit.checks.test_limitations import propose
 
-WEB = {"image": "web:1"}
-START_FIRST = Proposal("", {("deploy", "update_config", "order"): "start-first"})
+WEB = {"image": "nginx:1", "ports": ["80:80"], "healthcheck": {"test": "ready"}}
 
 
 @pytest.mark.parametrize(
@@ -24,11 +21,12 @@ START_FIRST = Proposal("", {("deploy", "update_config", "order"): "start-first"}
         ("3.10", {}, None),
     ],
 )
-def test_a_fix_raises_the_version_only_if_docker_needs_that(tmp_path, version, cluster, needed):
-    audit_input = subject_of(tmp_path, {"web": WEB}, version, cluster=cluster)
-    changes = combine_proposals([("web", START_FIRST)], audit_input.origins)
-    assert changes.version == needed
-    assert audit_input.with_version(needed).with_override(changes.complete, {}).scenario.services
+def test_a_newer_version_is_advised_only_if_docker_needs_that(tmp_path, version, cluster, needed):
+    proposal = propose(
+        tmp_path, WEB, "deploy-loses-requests", "blip", version=version, cluster=cluster
+    )
+    assert bool(proposal.keys) is (needed is None)
+    assert needed is None or needed in proposal.suggestion.prerequisite
 
 
 @pytest.mark.parametrize("version", ["3", "3.12"])

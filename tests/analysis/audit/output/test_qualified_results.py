@@ -34,10 +34,3 @@ def test_a_partial_fix_says_what_remains(tmp_path):
     text = "\n".join(format_short(report))
     assert f"remains   {fix.left.message}" in text
     assert "(tested)" not in text
-
-
-@pytest.mark.parametrize("replicas", [1, 2])
-def test_a_release_fix_allows_for_a_known_start_time(tmp_path, replicas):
-    app = APP | {"deploy": {"replicas": replicas}}
-    report = audited(tmp_path, {"app": app}, cluster=SMALL, images={"app:1": {"listen": "120s"}})
-    assert "'start_period': '360s'" in str(report.changes.complete)

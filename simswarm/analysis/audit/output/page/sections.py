@@ -11,9 +11,7 @@ from pathlib import Path
 from simswarm.analysis.audit.checks.findings import Key
 from simswarm.analysis.audit.experiments.weakness import SEVERITY_NOUNS
 from simswarm.analysis.audit.fixes.changes import deep_merge
-from simswarm.analysis.audit.fixes.proposal import YOUR_COMMAND
 from simswarm.analysis.audit.inputs.declarations import LABEL_PREFIX
-from simswarm.analysis.audit.inputs.origin import is_older_format
 from simswarm.analysis.audit.output.override_file import format_label_commands, format_yaml_block
 from simswarm.analysis.audit.output.page.replay import Replay
 from simswarm.analysis.audit.output.page.table import get_anchor, get_status, render_table
@@ -147,7 +145,7 @@ def _render_advice(group: Group) -> Iterator[str]:
 def _render_changes(group: Group, report: Report) -> Iterator[str]:
     """Yield the tested changes as YAML, with everything that the user must know to apply them."""
     changes = [entry.fix.changes for entry in group.entries if entry.fix]
-    keys = reduce(deep_merge, (change.complete for change in changes), Json())
+    keys = reduce(deep_merge, (change.override for change in changes), Json())
     pins = dict.fromkeys(pin for change in changes for pin in change.pins)
     if pins:
         commands = format_label_commands(pins, {}, prefix=report.origins[0].missing_prefix)
@@ -165,14 +163,6 @@ def _render_changes(group: Group, report: Report) -> Iterator[str]:
         for service in pin.services
         if service in keys
     ]
-    if any(YOUR_COMMAND in line for snippet in services_by_snippet for line in snippet):
-        notes.append(f"{YOUR_COMMAND} must succeed only if the server responds.")
-    notes += (
-        f'These keys need version: "{change.version}" in all files.'
-        for change in changes
-        for origin in report.origins
-        if origin.select(change.by_hand) and is_older_format(origin.loaded_version, change.version)
-    )
     yield _render_paragraphs(notes)
 
 
@@ -180,8 +170,8 @@ def _describe_fix(entry: Entry) -> str:
     if entry.fix is None:
         return entry.advice
     if entry.fix.left is None:
-        return f"{entry.fix.description} ({entry.fix.test_label})"
-    result = f"{entry.fix.test_label}: improved, but {entry.fix.left.message}"
+        return f"{entry.fix.description} (tested)"
+    result = f"tested: improved, but {entry.fix.left.message}"
     return f"{entry.fix.description} ({result})"
 
 
