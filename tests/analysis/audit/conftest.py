@@ -17,7 +17,8 @@ class CheckedRunner(ScenarioRunner):
     def finish(self, *arguments, **options):
         run = super().finish(*arguments, **options)
         assert run.invariants
-        assert {item.name: item.violations for item in run.invariants if item.violations} == {}
+        if violations := {item.name: item.violations for item in run.invariants if item.violations}:
+            pytest.fail(str(violations))  # The trial of a fix would swallow an AssertionError.
         return run
 
 

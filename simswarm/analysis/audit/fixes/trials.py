@@ -15,6 +15,7 @@ from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.fixes.safety import UNSAFE
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.rounds import ExperimentRunner
+from simswarm.runner.dask_jobs import WorkersLost
 
 _CHECKS_AFFECTED_BY_PINS = ("single-node", "patching")
 _PINNING_TRADEOFF = "the pinned node is a single point of failure, also during maintenance"
@@ -68,10 +69,10 @@ def try_proposals(
         if not chosen:
             return FixResults({}, advice, changes)
         setup = _omit_services_without_results(setup, original, chosen)
-        trial = _run_trial(runner, setup, changes)
-        _repeat_task_exits(runner, trial, [before[key] for key in chosen])
-        withdrawn = dict(_find_proposals_to_drop(chosen, original, trial))
-        if not withdrawn:
+        if (trial := _run_trial(runner, setup, original, chosen)) is None:
+            key = _find_failing_proposal(runner, setup, original, chosen)
+            withdrawn = {key: f"{chosen[key].description}; this could not be tested"}
+        elif not (withdrawn := dict(_find_proposals_to_drop(chosen, original, trial))):
             break
         for key, reason in withdrawn.items():
             if (fallback := chosen.pop(key).fallback) is not None:
@@ -96,9 +97,37 @@ def _omit_services_without_results(
     return build_setup(setup.audit_input.without_services(omitted)) if omitted else setup
 
 
-def _run_trial(runner: ExperimentRunner, setup: Setup, changes: Changes) -> StackResults:
-    changed = build_setup(setup.audit_input.with_override(changes.override, changes.labels))
-    return runner.run_all(StackResults(changed), "testing the fixes")
+def _run_trial(
+    runner: ExperimentRunner, setup: Setup, original: StackResults, chosen: Mapping[Key, Proposal]
+) -> StackResults | None:
+    """Repeat the experiments with the proposals; return None if that can't be loaded or run.
+
+    Raises:
+        WorkersLost: A worker is gone, which is no fault of the proposals.
+    """
+    changes = combine_proposals((key[1] or "", proposal) for key, proposal in chosen.items())
+    try:
+        changed = build_setup(setup.audit_input.with_override(changes.override, changes.labels))
+        trial = runner.run_all(StackResults(changed), "testing the fixes")
+        _repeat_task_exits(runner, trial, [original.findings[key] for key in chosen])
+    except WorkersLost:
+        raise
+    except Exception:  # Whatever goes wrong with a fix, the findings must still be reported.
+        return None
+    return trial
+
+
+def _find_failing_proposal(
+    runner: ExperimentRunner, setup: Setup, original: StackResults, chosen: Mapping[Key, Proposal]
+) -> Key:
+    """Add the proposals of a failed trial one by one, and return the first with which it fails."""
+    *others, last = chosen
+    added = {}
+    for key in others:
+        added[key] = chosen[key]
+        if _run_trial(runner, setup, original, added) is None:
+            return key
+    return last
 
 
 def _repeat_task_exits(
