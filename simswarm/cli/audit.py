@@ -159,8 +159,8 @@ class _Outputs:
     page: Path | None
     nodes: Mapping[str, str]
     """The real node of each service, if known, for the commands that come with the overrides."""
-    suggests_fix: bool
-    """True if `--fix` is possible, but was not given."""
+    command: Sequence[str]
+    """The words that repeat this audit, if `--fix` is possible but was not given."""
     audit_options: Sequence[str]
     """The options that affect the result, for the command that audits the overrides."""
 
@@ -233,8 +233,8 @@ def audit(
         *_format_options({"--allow-outside-files": allow_outside_files}),
         *_format_verdict_options(against, threshold),
     ]
-    suggests_fix = fix is None and bool(stacks)
-    outputs = _Outputs(folder, overrides, save, nodes, suggests_fix, audit_options)
+    command = ["simswarm", "audit", *stacks, *audit_options] if stacks and fix is None else []
+    outputs = _Outputs(folder, overrides, save, nodes, command, audit_options)
     _check_outputs(outputs)
     audit_input = replace(audit_input, earlier_labels=read_earlier_labels(overrides))
     print_file_warnings(audit_input.warnings)
@@ -263,7 +263,7 @@ def _run_audit(
         report = Auditor(pool, progress, _print_first_findings).audit(audit_input, old)
     folder = _save_scenarios(report, outputs.folder)
     print_status(f"took {time.monotonic() - start_time:.0f} s")
-    _print_report(report, threshold, folder, can_fix=outputs.suggests_fix)
+    _print_report(report, threshold, folder, outputs.command)
     if report.is_interrupted:
         raise typer.Exit(INTERRUPTED)
     for warning in describe_unused_rules(report.findings, audit_input.acceptance_rules):
@@ -447,28 +447,25 @@ def _write_page(
 def _print_first_findings(entries: Sequence[Entry]) -> None:
     """Show the serious findings on a terminal while the fixes are tested."""
     from simswarm.analysis.audit.report import Threshold
+    from simswarm.analysis.audit.wording import describe_risk
 
     if state.shows_progress:
         findings = [entry.finding for entry in entries if Threshold().is_exceeded_by(entry)]
         for finding in findings:
-            print_status(f"found: {finding.message}", style="dim")
+            print_status(f"found: {describe_risk(finding, finding.service or '')}", style="dim")
 
 
 def _print_report(
-    report: Report, threshold: Threshold, folder: Path | None, *, can_fix: bool
+    report: Report, threshold: Threshold, folder: Path | None, command: Sequence[str]
 ) -> None:
     from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
-    from simswarm.analysis.audit.output.next_steps import format_next_steps
-    from simswarm.analysis.audit.output.text_report import WIDTH, TextReport
+    from simswarm.analysis.audit.output.text_report import TextReport
     from simswarm.analysis.audit.summary import summarize
 
     summary = summarize(report, threshold)
-    text = TextReport(report, summary, folder, min(get_report_width() or WIDTH, WIDTH))
-    body = text.format_verbose() if state.verbose else text.format_short()
-    print_text(*body, *text.format_verdict(), wrap=False)
-    for line in format_next_steps(
-        report, threshold, folder, text.width, is_verbose=state.verbose, can_fix=can_fix
-    ):
+    text = TextReport(report, summary, folder, get_report_width(), state.verbose)
+    print_text(*text.format_body(), *text.format_verdict(), wrap=False)
+    for line in text.format_next_steps(command):
         print_detail(line, wrap=False)
     if state.format in PIPELINE_FORMATS:
         print_outcomes(f"simswarm audit {report.name}", list(build_ci_outcomes(report, threshold)))

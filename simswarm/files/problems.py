@@ -74,7 +74,7 @@ class Problem(NamedTuple):
     def headline(self) -> str:
         """Return `file:line:column: error[E101]: message`, a format that editors can parse."""
         where = f"{self.file}:{self.line}:{self.column}" if self.line else self.file
-        return f"{where}: {self.severity}[{self.code}]: {self.message}"
+        return format_headline(where, self.severity, self.code, self.message)
 
     def text(self) -> str:
         """Return the whole report: headline, excerpt, caret and hint."""
@@ -83,9 +83,7 @@ class Problem(NamedTuple):
             return "\n".join([headline, *(f"    in {text}" for _, text in self.excerpt)])
         lines = [self.headline()]
         first = max(0, self.column - CONTEXT) if self.column > MAX_EXCERPT_WIDTH - CONTEXT else 0
-        lines += [
-            f"{number:5d} | {_truncate_source_line(text, first)}" for number, text in self.excerpt
-        ]
+        lines += [format_source_line(number, text, first) for number, text in self.excerpt]
         if self.excerpt:
             caret = " " * (self.column - 1 - first) + "^" * min(self.length, MAX_EXCERPT_WIDTH)
             lines.append(f"      | {caret}" + (f"  {self.hint}" if self.hint else ""))
@@ -94,11 +92,15 @@ class Problem(NamedTuple):
         return "\n".join(map(escape_for_single_line, lines))
 
 
-def _truncate_source_line(text: str, first: int) -> str:
-    """Return the visible part of a line, starting at the index `first`."""
-    return text[first : first + MAX_EXCERPT_WIDTH] + (
-        "…" if len(text) > first + MAX_EXCERPT_WIDTH else ""
-    )
+def format_headline(where: str, severity: str, code: str, message: str) -> str:
+    """Return the first line of a diagnostic. `where` is a file, usually with a position."""
+    return f"{where}: {severity}[{code}]: {message}"
+
+
+def format_source_line(number: int, text: str, first: int = 0) -> str:
+    """Return the number of a line and its visible part, which starts at the index `first`."""
+    end = first + MAX_EXCERPT_WIDTH
+    return f"{number:5d} | {text[first:end]}{'…' if len(text) > end else ''}"
 
 
 class ScenarioErrors(ScenarioError):

@@ -37,19 +37,19 @@ def test_services_that_no_longer_run_are_named_after_the_verdict(audit):
     assert "no longer in the stack: mail" in after
 
 
-def test_old_limitations_pass_under_strict_and_are_marked(audit):
+def test_old_limitations_pass_under_strict(audit):
     code, text = audit("db.yml --against db.yml --strict")
     after = text.partition("PASS")[2]
     assert code == 0
-    assert "limitations (not new)" in after
+    assert after.startswith("  0 errors, 0 warnings. The audit simulates Swarm")
     assert "compared with db.yml" in after
-    assert "to accept" not in after
+    assert "Accept a risk" not in after
 
 
 def test_a_failing_limitation_can_be_accepted_and_is_not_called_a_fix(audit):
-    assert "\nnext    to accept a finding" in audit("db.yml --strict")[1]
+    assert "Accept a risk:" in audit("db.yml --strict")[1]
     _, annotations = audit("db.yml --strict --format github")
-    assert "%0Alimitation: " in annotations
+    assert "%0Ano safe fix: " in annotations
     assert "%0Afix: " not in annotations
 
 
@@ -58,9 +58,9 @@ def test_the_verdict_in_json_follows_the_options(audit, option, verdict):
     assert json.loads(audit(f"db.yml --format json {option}")[1])["verdict"] == verdict
 
 
-def test_the_verbose_report_keeps_the_label_and_does_not_suggest_itself(audit):
+def test_the_command_that_writes_the_fixes_has_the_same_options(audit):
     _, text = audit("web.yml -v")
-    assert "\nnext    --fix fixes.yml writes the tested fixes\n" in text
+    assert "  simswarm audit web.yml --nodes 1 --fix fixes.yml\n" in text
 
 
 def test_fix_prints_the_next_audit(audit):
@@ -75,8 +75,8 @@ def test_the_next_audit_has_the_same_options_without_secret_values(audit):
     assert text.endswith(f" web.yml,fixes.yml --nodes 1 {options.format('')}\n")
 
 
-def test_the_verdict_has_the_given_name_of_the_stack(audit):
-    assert "FAIL    saas: " in audit("saas=web.yml")[1]
+def test_the_first_line_has_the_given_name_of_the_stack(audit):
+    assert audit("saas=web.yml")[1].startswith("Auditing saas=web.yml on a swarm of 1 manager")
 
 
 def test_an_override_without_fixes_says_so(audit):

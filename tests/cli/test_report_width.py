@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import termios
 
@@ -37,7 +38,7 @@ def test_the_width_is_that_of_the_terminal_and_unlimited_in_a_pipe(monkeypatch):
 @pytest.mark.parametrize(
     "command", ["demo", pytest.param("audit stack.yml -j 1", marks=pytest.mark.slow)]
 )
-def test_only_commands_to_copy_exceed_the_width(command, tmp_path, monkeypatch, capsys):
+def test_only_commands_and_source_lines_exceed_the_width(command, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "80")
     (tmp_path / "stack.yml").write_text(
@@ -46,4 +47,5 @@ def test_only_commands_to_copy_exceed_the_width(command, tmp_path, monkeypatch, 
     run(command.split())
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) > 20
-    assert [line for line in lines if len(line) > 80 and "  simswarm " not in line] == []
+    too_long = [line for line in lines if len(line) > 80]
+    assert [line for line in too_long if not re.search(r"  (simswarm|docker) |\d \| ", line)] == []

@@ -9,7 +9,8 @@ Each part imports only from those below it:
     api.py           `simswarm.audit`
     auditor.py       runs the steps of an audit; start reading here
     output/          text, HTML, CI results, the override file
-    summary.py       groups the findings by cause
+    summary.py       chooses and merges the findings to show
+    wording.py       words a finding as a risk, and as the evidence of its run
     assumptions.py   lists what the verdict rests on
     report.py        the result, its verdict and its JSON
     comparison.py    which findings are new since an older version (`--against`)

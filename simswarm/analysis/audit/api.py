@@ -69,7 +69,7 @@ def audit(
         >>> _ = pathlib.Path("stack.yml").write_text(stack)
         >>> report = simswarm.audit("stack.yml", jobs=1)
         >>> report.findings[0].message
-        'db has no volume for its data, so each new task starts empty'
+        'db has no volume for its data, so it starts empty if its task is replaced'
         >>> report.decide_verdict(fail_on="data")
         'fail'
     """

@@ -123,6 +123,12 @@ class Report:
     """The files of the older version; empty if there is none."""
     reviews: tuple[Review, ...] = ()
     """The changes to services with data since the older version, which only the user can judge."""
+    cluster: str = "a swarm"
+    """The size of the simulated swarm, and how much of it is assumed."""
+    missing_input: tuple[str, ...] = ()
+    """The assumptions about unset variables and missing files; `input_assumptions` has them too."""
+    excluded: tuple[str, ...] = ()
+    """The services that were left out because they aren't meant to keep running."""
 
     @property
     def verdict_notes(self) -> tuple[str, ...]:
@@ -271,7 +277,7 @@ def describe_hidden_downtimes(report: Report) -> str:
                 callers[caller] = callees[callee] = None
     if not callers:
         return ""
-    return f"requests to {', '.join(callers)} can still fail while {' or '.join(callees)} is down"
+    return f"Requests to {', '.join(callers)} can still fail while {' or '.join(callees)} is down."
 
 
 def _replaces_task(setup: Setup, experiment: Experiment, name: str, effect: Effect) -> bool:

@@ -46,7 +46,7 @@ def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
     (outcome,) = build_ci_outcomes(report, Threshold())
     assert outcome.status == "undecided"
     page = render_audit_page(report, summarize(report), Path(), InProcess()).html
-    lines = "\n".join(TextReport(report, summarize(report), Path()).format_short())
+    lines = "\n".join(TextReport(report, summarize(report), Path()).format_body())
     for output in (outcome.message, report.to_json()["unchecked"][0], lines, page):
         assert f"app, since it {reason}" in output
 

@@ -554,7 +554,7 @@ def test_a_cell_of_an_audit_opens_the_run_of_its_finding_at_the_damage(visit, tm
     tab = visit(render_audit_page(report, summarize(report), tmp_path, InProcess()))
     assert tab.locator("iframe").count() == 0
     assert serious_findings(tab) == []
-    tab.locator("td.data a").first.click()
+    tab.locator("td.error a").first.click()
     shown = tab.frame_locator("iframe")
     expect(shown.locator("h1")).to_contain_text("data-left-behind")
     expect(shown.locator(".nodes")).to_contain_text("volume data: left behind")

@@ -29,7 +29,7 @@ def check_moving_address(context: Context, profile: Profile, effect: Effect) -> 
         return None
     return Weakness(
         "moving-address",
-        f"clients lose {name} when a deploy, a drain or a failure moves it to another node",
+        f"clients lose {name} if a deploy, a drain or a failure moves it to another node",
         cause,
         CONSTRAINTS_KEY,
         assumptions=(

@@ -31,8 +31,6 @@ from simswarm.scenario.shared_directories import (
 )
 from simswarm.swarm.base.time import SECOND
 
-_RESCHEDULING_CAUSE = "a deploy, restart, drain or node failure can move the task, but not the data"
-
 
 def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Iterator[Weakness]:
     """Yield the weaknesses that lose or damage the data of a service."""
@@ -87,14 +85,14 @@ def _has_only_local_data(profile: Profile) -> bool:
 
 def _report_missing_volume(profile: Profile) -> Weakness:
     name, data = profile.name, profile.storage.data
-    message = f"{name} has no volume for its data, so each new task starts empty"
+    message = f"{name} has no volume for its data, so it starts empty if its task is replaced"
     cause = "every deploy and restart creates a new container"
     if data.read_only_target:
         message = f"{name} can't write its data, because {data.read_only_target} is read-only"
         cause = "a server on a read-only mount fails to start, or keeps nothing"
     elif data.mounted and data.unmounted:
         used, mounted = data.unmounted[0].path, data.mounted[0].path
-        message = f"{name} stores its data in {used}, but its volume is at {mounted}"
+        message = f"{name} can lose its data in {used}, since its volume is at {mounted}"
         cause = "the data is on no volume of the service, so each new task starts empty"
         if data.image.refuses_other_versions:  # PostgreSQL 18 detects a mount at its old path.
             cause += ", or refuses to start"
@@ -116,7 +114,7 @@ def _report_missing_hostname(profile: Profile) -> Weakness:
         lack, source = "no fixed node name", variable
     return Weakness(
         "data-left-behind",
-        f"{profile.name} has {lack}, so each new task starts empty",
+        f"{profile.name} has {lack}, so it starts empty if its task is replaced",
         f"it names its data directory after {source}, which changes with every container",
         ("volumes",),
         assumptions=("no script or configuration file sets the server's node name",),
@@ -127,7 +125,7 @@ def _report_missing_hostname(profile: Profile) -> Weakness:
 def _report_missing_persistence(context: Context, profile: Profile) -> Weakness:
     return Weakness(
         "data-left-behind",
-        f"{profile.name} writes nothing to its volume, so each new task starts empty",
+        f"{profile.name} writes nothing to its volume, so it starts empty if it restarts",
         "its command turns persistence off",
         ("command",),
         expectation=expect_data_kept(context.setup, context.experiment, profile.name),
@@ -151,7 +149,9 @@ def _report_isolated_writer(context: Context, profile: Profile) -> Weakness:
     return Weakness(
         "two-writers",
         ServiceImpact(
-            "a network partition leaves two tasks", profile.name, f"writing to {directory.location}"
+            "a partition can leave two tasks",
+            profile.name,
+            f"writing to {directory.location}",
         ),
         "Swarm replaces the task of a cut-off node, but that node keeps the old task running",
         ("volumes",),
@@ -235,7 +235,7 @@ def _check_first_start(context: Context, profile: Profile) -> Weakness | None:
         return None
     return Weakness(
         "data-left-behind",
-        f"{name} starts on {nodes[0]} without its data, which is on {', '.join(data_nodes)}",
+        f"{name} can start on {nodes[0]} without its data, which is on {', '.join(data_nodes)}",
         "its constraints allow other nodes, and Swarm doesn't consider where the data is",
         ("volumes",),
         expectation={"data_kept": {"service": name}},
@@ -247,12 +247,13 @@ def _report_data_loss(context: Context, profile: Profile) -> Weakness:
     assumptions: tuple[str, ...] = ()
     message: str | ServiceImpact
     if unnamed := profile.storage.unnamed:
-        message = ServiceImpact("each new task", name, f"starts without its {unnamed[0]}")
+        message = ServiceImpact("if a task", name, f"is replaced, it loses its {unnamed[0]}")
         cause = "every deploy and restart creates a new volume"
     else:
-        message, cause = (
-            f"{name} starts without its data: {', '.join(map(str, data))}",
-            _RESCHEDULING_CAUSE,
+        message = f"{name} can restart on another node, with an empty {data[0].kind}"
+        cause = (
+            "a deploy, a drain or a node failure can move the task, "
+            f"but not the {' or the '.join(map(str, data))}"
         )
         if labels := find_ambiguous_labels(context.setup, profile):
             nodes = profile.eligible_nodes

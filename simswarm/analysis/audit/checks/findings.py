@@ -18,6 +18,7 @@ from simswarm.analysis.audit.experiments.expectations import (
     expect_no_failed_requests,
 )
 from simswarm.analysis.audit.experiments.kinds import Experiment
+from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import (
@@ -64,6 +65,8 @@ class Finding:
     """The less severe findings with the same check and service, but with other causes."""
     obstacle: Obstacle | None = None
     """The reason why the service's tasks can't run, if that reason needs advice of its own."""
+    effect: Effect | None = None
+    """What the experiment has recorded for the service."""
 
     @property
     def at(self) -> float:
@@ -126,6 +129,7 @@ def build_finding(
         order=_compute_sort_key(weakness, profile),
         causes=identify_causes(weakness, profile, context.experiment),
         obstacle=weakness.obstacle,
+        effect=context.observation.services.get(service or ""),
     )
 
 

@@ -114,7 +114,7 @@ def _list_workers(setup: Setup, profile: Profile) -> list[str]:
 def _build_probe(setup: Setup, profile: Profile, client: KnownService | None) -> Probe:
     name, workers = profile.name, _list_workers(setup, profile)
     managers = [node for node in profile.nodes if node not in workers]
-    runs = "can run" if managers and profile.is_replicated else "runs"
+    runs = "can run" if managers else "can only run"
     if client is None:
         impact = "where its clients can't list services"
     else:

@@ -181,7 +181,7 @@ def _probe_traefik(setup: Setup, services: Services) -> Iterator[Probe]:
                 continue
             backend, message = routed[0], f"{proxy.name} has no routes, so every request fails"
         else:
-            message = f"requests to {backend.name} through {proxy.name} fail"
+            message = f"{proxy.name} can't pass requests to {backend.name}"
         keys = tuple(map(str, mistake.path))
         weakness = Weakness(
             "unreachable", message, mistake.message, keys, subjects=(mistake.message,)
@@ -199,7 +199,7 @@ def _probe_caddy(services: Services) -> Iterator[Probe]:
             proxy = routing[0]
             weakness = Weakness(
                 "unreachable",
-                f"requests to {backend.name} through {proxy.name} fail",
+                f"{proxy.name} can't pass requests to {backend.name}",
                 f"'{backend.name}' shares no network with the proxy '{proxy.name}'",
                 ("networks",),
             )

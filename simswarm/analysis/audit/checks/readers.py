@@ -162,7 +162,7 @@ def _build_probe(reading: _Reading) -> Probe:
         assumptions = ("the directory is not on shared storage (audit.shared)",)
     weakness = Weakness(
         "data-left-behind",
-        f"{name} starts without the data that it reads: {data}",
+        f"{name} can start without the data that it reads: {data}",
         f"it can run on other nodes than {writers}, and finds an empty or old copy there",
         CONSTRAINTS_KEY,
         assumptions=assumptions,

@@ -156,7 +156,7 @@ def _explain_broken_release(profile: Profile, effect: Effect) -> str:
             return 'max_failure_ratio tolerates the failure of all tasks, so the update "completes"'
         case "completed" if not profile.has_health_check and monitor <= BROKEN_RELEASE_LIFETIME:
             period = format_seconds(monitor / SECOND)
-            return f'the update monitors each new task for only {period}, and then "completes"'
+            return f"Swarm watches a new task for only {period}, and then counts it as a success"
         case "completed":
             return 'the update continues although its tasks fail, and "completes"'
         case "paused" if profile.stops_all_tasks_at_once:

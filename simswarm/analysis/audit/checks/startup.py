@@ -40,7 +40,7 @@ def check_startup(context: Context, profile: Profile, effect: Effect) -> Weaknes
     if not effect.pending:
         too_slow = check_slow_start(context, profile, context.setup.get_start_up_time(name))
         return too_slow or Weakness(
-            "never-starts", f"{name} never has all replicas running", effect.shortage
+            "never-starts", f"{name} can't get all its replicas running", effect.shortage
         )
     if not context.setup.audit_input.has_known_nodes(profile.spec):
         return None

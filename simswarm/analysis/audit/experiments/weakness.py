@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
 from typing import Literal, NamedTuple, get_args
 
 from simswarm.analysis.audit.experiments.observation import Effect
@@ -13,8 +12,6 @@ from simswarm.scenario.model.audit import Check
 Severity = Literal["data", "outage", "blip"]
 SEVERITIES: tuple[Severity, ...] = get_args(Severity)
 """All severities, worst first."""
-SEVERITY_NOUNS: Mapping[str, str] = {"data": "data loss", "outage": "outage", "blip": "blip"}
-"""The word for each severity in a report."""
 Obstacle = Literal[
     "failed-dependency", "room-taken", "missing-label", "unmet-constraint", "constraint-conflict"
 ]
@@ -30,7 +27,7 @@ UPDATE_KEY = ("deploy", "update_config")
 class ServiceImpact(NamedTuple):
     """A message of the form `a deploy of web never completes`.
 
-    The text report merges such messages if they differ only in the service.
+    A report merges such messages if they differ only in the service.
     """
 
     subject: str

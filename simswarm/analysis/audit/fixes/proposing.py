@@ -287,7 +287,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
             period = choose_start_period(setup, profile)
             keys = {("healthcheck", "start_period"): format_duration(period)}
             tradeoff = (
-                "the service's tasks restart once",
+                "applying it restarts the tasks",
                 "a hanging task is stopped later",
             )
             return Proposal(f"a start_period of {format_duration(period)}", keys, tradeoff)
@@ -331,7 +331,7 @@ def _propose_restart_fix(setup: Setup, restart: RestartPolicy) -> Proposal:
     policy: dict[str, str | int] = {}
     if restart.condition != RestartCondition.ANY:
         policy["condition"] = "any"
-    tradeoff = ["the service's tasks restart once"]
+    tradeoff = ["applying it restarts the tasks"]
     if restart.max_attempts:
         # An override file can't delete a key, but 0 means no limit. With a window instead, a
         # crash loop would still use up the attempts.

@@ -71,6 +71,13 @@ class StackOrigin:
             return self.locate_key(service)
         return source.document.place(full_path, key=True)
 
+    def read_line(self, place: Place) -> tuple[tuple[int, str], ...]:
+        """Return the number and the text of the line at a place, unless it is in another file."""
+        for document in (source.document for source in self.sources):
+            if document.file == place.file:
+                return document.problem("", "", place).excerpt[-1:]
+        return ()
+
     def locate_item(self, service: str, keys: Sequence[str], item: str) -> Place:
         """Return the source location of an item in a service's list, or else of the list."""
         for source in self.sources:

@@ -1,5 +1,6 @@
 """Presents the report of an audit, and saves its files.
 
+content.py            the sentences and the YAML that all formats share
 text_report.py        the report for a terminal
 page/                 the report as an HTML file
 ci_outcomes.py        the findings as test results

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from simswarm.analysis.audit.output.content import list_details
 from simswarm.analysis.audit.report import Report, Threshold
+from simswarm.analysis.audit.wording import describe_risk
 from simswarm.report.pipeline import Outcome, Status
 from simswarm.swarm.base.words import plural
 
@@ -18,23 +20,17 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
     for entry in report.entries:
         finding = entry.finding
         name = " of ".join(filter(None, finding.key))
-        message = f"{finding.message}: {finding.cause}"
-        if not entry.is_new:
-            message += " (not new)"
-        proposal = entry.fix.description if entry.fix else entry.advice
-        if entry.fix and entry.fix.left:
-            proposal += f" (tested, but {entry.fix.left.message})"
+        lines = [describe_risk(finding, finding.service or "")]
+        for label, text, code in list_details(report, [entry], is_verbose=False):
+            lines += [f"{label}: {text}" if label else text, *code]
+        message = "\n".join(lines)
         if entry.accepted:
             effect = f" ({finding.message})" if entry.is_caused_by_deploy else ""
             yield Outcome(name, "skipped", f"accepted: {entry.accepted}{effect}", finding.place)
         elif not (entry.is_actionable or threshold.is_strict):
-            yield Outcome(name, "skipped", f"limitation: {message}; {proposal}", finding.place)
+            yield Outcome(name, "skipped", f"limitation: {message}", finding.place)
         else:
             status: Status = "failed" if threshold.is_exceeded_by(entry) else "warning"
-            message = f"{finding.severity}: {message}"
-            if proposal:
-                label = "fix" if entry.is_actionable or entry.fix else "limitation"
-                message += f"\n{label}: {proposal}"
             yield Outcome(name, status, message, finding.place)
     for number, reason in enumerate(report.unchecked, 1):
         yield Outcome(

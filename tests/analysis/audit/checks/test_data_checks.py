@@ -98,7 +98,7 @@ def test_two_services_in_one_directory_are_two_writers(tmp_path, directory, writ
 def test_a_volume_at_an_unused_path_is_reported_with_both_paths(tmp_path):
     setup = prepare(tmp_path, {"db": {**DB, "volumes": ["data:/pgdata"]}}, cluster=TWO_NODES)
     message = run(setup, Release("db", "good"))["data-left-behind"].message
-    assert message == f"db stores its data in {DATA}, but its volume is at /pgdata"
+    assert message == f"db can lose its data in {DATA}, since its volume is at /pgdata"
 
 
 @pytest.mark.parametrize(

@@ -66,7 +66,7 @@ def test_a_node_that_another_service_fills_does_not_pin_a_task(tmp_path):
 def test_data_that_is_left_behind_without_a_fault_is_a_finding(tmp_path, scenario, advice):
     setup = with_baseline(set_up(tmp_path, {"db": database()}, **scenario))
     finding = run_experiments(setup, [Patch()])[0]
-    assert finding.message == "db starts on w1 without its data, which is on w2"
+    assert finding.message == "db can start on w1 without its data, which is on w2"
     assert advise(setup, finding).startswith(advice)
 
 

@@ -32,23 +32,23 @@ def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_dash_says_that_no_requests_were_sent(tmp_path):
+def test_the_table_says_that_no_requests_were_sent(tmp_path):
     worker = {"image": "worker:1", "deploy": {"replicas": 2, "update_config": {"delay": "30s"}}}
     report = audited(tmp_path, {"worker": worker}, cluster=ONE_NODE)
-    lines = list(TextReport(report, summarize(report), None).format_short())
-    assert lines[2].startswith("- no downtime; a deploy of worker may still fail requests")
+    lines = list(TextReport(report, summarize(report), None).format_body())
+    assert "No requests were sent to worker, so a deploy may still fail some." in lines
 
 
 @pytest.mark.slow
-def test_a_dash_names_the_dependency_that_is_down(tmp_path):
+def test_the_table_names_the_dependency_that_is_down(tmp_path):
     web = {"image": "web:1", "ports": ["80:80"], "deploy": {"mode": "global"}}
     web["environment"] = {"DATABASE_URL": "postgres://db:5432/shop"}
     services = {"web": web, "db": {"image": "postgres:16"}}
     report = audited(tmp_path, services, cluster={"managers": 3, "workers": 0})
     assert report.effects["web"]["node failure"].seconds == 0
-    note = "requests to web can still fail while db is down"
-    assert f"- no downtime; {note}" in TextReport(report, summarize(report), None).format_short()
-    assert note in render_table(report)
+    note = "Requests to web can still fail while db is down."
+    assert note in TextReport(report, summarize(report), None).format_body()
+    assert note in render_table(report, summarize(report))
 
 
 @pytest.mark.slow

@@ -44,15 +44,11 @@ def render_body(report: Report) -> str:
     return Sections(report, summarize(report), Path("out"), {}).render()
 
 
-def test_the_verdict_and_the_table_come_before_the_findings(report):
+def test_the_verdict_and_its_scope_come_first_and_the_table_follows_the_findings(report):
     body = render_body(report)
-    assert body.index('class="badge fail"') < body.index("<table") < body.index("<article")
-    assert re.findall(r"<h2>(.*?)</h2>", body)[1:] == [
-        "Findings",
-        "Limitations",
-        "Brief downtimes",
-        "Assumptions",
-    ]
+    assert body.index('class="badge fail"') < body.index("run your images") < body.index("<article")
+    headings = re.findall(r"<h2>(.*?)</h2>", body)
+    assert headings == ["Findings", "Longest downtime", "Other downtimes", "Assumptions"]
 
 
 def test_every_finding_occurs_once_and_the_cells_link_to_findings(report):
@@ -65,16 +61,16 @@ def test_every_finding_occurs_once_and_the_cells_link_to_findings(report):
 
 def test_a_cell_without_data_loss_links_to_the_finding_of_its_column(report):
     effects = {"db": {"deploy": Cell(0, False), "broken release": Cell(INDEFINITE, False)}}
-    table = render_table(replace(report, effects=effects))
+    table = render_table(replace(report, effects=effects), summarize(report))
     assert '<td class="pass"><span>none' in table
-    assert '<td class="limitation"><a href="#broken-release-db">indefinite' in table
+    assert '<td class="warning"><a href="#broken-release-db">until you roll back' in table
     assert table.count("not checked") == 2
 
 
 def test_a_finding_has_its_line_its_fix_as_yaml_and_the_label_that_accepts_it(report):
     card = render_body(report).split("<article")[1]
     assert re.search(r"stack\.yml:\d+", card)
-    assert "deploy:\n  placement:\n    constraints: [" in card
+    assert "deploy:\n  placement: {constraints: [" in card
     assert "docker node update --label-add" in card
     assert "simswarm.accept.data-left-behind: YOUR REASON" in card
 
@@ -86,7 +82,7 @@ def test_text_from_a_stack_is_never_markup(report):
     entries = (replace(first, finding=finding), *(replace(e, accepted=ATTACK) for e in others))
     body = render_body(replace(report, name=ATTACK, entries=entries, unchecked=(ATTACK,)))
     assert "<img" not in body
-    assert "&lt;img" in body.split('id="accepted"')[1]
+    assert "&lt;img" in body.split("<dt>accepted</dt>")[1]
 
 
 def test_a_data_finding_opens_at_the_loss_and_shows_where_the_data_is(report):
@@ -121,7 +117,7 @@ def test_the_page_has_a_limited_number_of_runs_which_share_the_viewer(report, mo
 
 
 def test_brief_downtimes_have_runs_too(report):
-    entries = summarize(report).brief_downtimes.entries[:1]
+    entries = summarize(report).tabulated[-1].entries[:1]
     brief = replace(report, entries=entries)
     html = document.render_audit_page(brief, summarize(brief), Path("out"), InProcess()).html
     assert html.count("watch at ") == 1

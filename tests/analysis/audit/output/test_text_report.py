@@ -1,15 +1,21 @@
-"""The default report has one block per cause, and only actionable findings decide the verdict."""
+"""The default report shows diagnostics and a table, and its errors decide the verdict."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from pathlib import Path
+from textwrap import dedent
 
 import pytest
 
+import simswarm
 from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
+from simswarm.analysis.audit.output.content import CONTRACT
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.report import Threshold
 from simswarm.analysis.audit.summary import summarize
+from simswarm.files.yamltext import Document
 from tests.analysis.audit.audited import audited
 
 pytestmark = pytest.mark.slow
@@ -37,38 +43,64 @@ def only(report, service):
     return replace(report, entries=entries)
 
 
-def test_the_table_comes_first_and_the_defaults_come_once_and_last(report):
-    lines = list(TextReport(report, summarize(report), None).format_short())
-    text = "\n".join(lines)
-    assert lines[0].startswith("downtime")
-    assert text.count("by default, a broken release") == 1
-    assert text.index("[never-restarted]") < text.index("by default, a broken release")
-    assert text.count("failure_action: rollback") == 1
-    assert all(finding.check in text for finding in report.findings)
-    (line,) = [line for line in lines if "single-node" in line]
-    assert line == "limit   db: down while the node with the data is down [single-node, patching]"
+def format_text(report, threshold=None, *, is_verbose=False):
+    text = TextReport(report, summarize(report, threshold), None, is_verbose=is_verbose)
+    return "\n".join((*text.format_body(), *text.format_verdict()))
 
 
-def test_brief_downtimes_share_a_line_unless_they_fail_the_audit(report):
-    brief = summarize(report).brief_downtimes
-    assert set(brief.services) == {"queue", "mail"}
-    assert summarize(report, Threshold("blip", is_strict=True)).brief_downtimes is None
+def test_a_finding_has_its_source_line_its_evidence_and_its_fix(report):
+    blocks = format_text(report).split("\n\n")
+    assert "on the described swarm of 3 managers and 0 workers." in " ".join(blocks[0].split())
+    (block,) = [block for block in blocks if "[never-restarted]" in block]
+    headline, source, *_ = block.splitlines()
+    file, number, rest = headline.split(":", 2)
+    risk = "a task of queue is not replaced if it exits with code 0"
+    assert rest == f" error[never-restarted]: {risk}"
+    assert source == f"{number:>5} | {Path(file).read_text().splitlines()[int(number) - 1]}"
+    assert "simulated: after a task exited with code 0, queue was left with 0 running" in block
+    keys = {"deploy": {"restart_policy": {"condition": "any"}}}
+    snippet = block.split("add to queue:\n")[1].split("   trade-off")[0]
+    assert Document(dedent(snippet), "").data == keys
 
 
-def test_the_default_report_says_that_it_omits_assumptions(report):
-    def format_short(*omitted):
-        changed = replace(report, routine_assumptions=omitted)
-        return "\n".join(TextReport(changed, summarize(changed), None).format_short())
-
-    assert "-v lists 2 further assumptions" in format_short("one", "two")
-    assert "further assumption" not in format_short()
+def test_services_with_the_same_problem_share_a_finding(report):
+    (group,) = [one for one in summarize(report).shown if "new image" in one.risk]
+    assert len(group.entries) == 3
+    assert format_text(report).count("failure_action: rollback") == 1
 
 
-def test_the_verbose_report_has_every_finding_and_assumption(report):
-    text = TextReport(report, summarize(report), None, width=10_000)
-    lines = "\n".join(text.format_verbose())
-    assert all(finding.message in lines for finding in report.findings)
-    assert all(assumption in lines for assumption in report.assumptions)
+@pytest.mark.parametrize(
+    "threshold", [Threshold("data"), Threshold(), Threshold("blip", is_strict=True)]
+)
+def test_the_errors_are_the_findings_that_fail(report, threshold):
+    groups = summarize(report, threshold).shown
+    errors = [entry for group in groups if group.level == "error" for entry in group.entries]
+    assert {entry.file_name for entry in errors} == {
+        entry.file_name for entry in report.entries if threshold.is_exceeded_by(entry)
+    }
+
+
+def test_a_pass_shows_limitations_in_the_table_and_states_its_scope(report):
+    text = format_text(only(report, "db"))
+    assert re.search(r"^db +until it returns +\d+ s +\d s +until you roll back$", text, re.M)
+    assert "[single-node]" not in text
+    assert text.endswith(f"\nPASS  0 errors, 0 warnings. {CONTRACT}")
+
+
+def test_only_the_verbose_report_has_every_finding_and_assumption(report):
+    text = " ".join(format_text(report, is_verbose=True).split())
+    assert all(f"[{finding.check}]" in text for finding in report.findings)
+    assert all(assumption in text for assumption in report.assumptions)
+    assert "warning[single-node]" in text
+    assert "no safe fix: down while the node with the data is down" in text
+    assert "assumed:" not in format_text(report)
+
+
+def test_a_source_line_shows_no_value_of_a_variable(tmp_path):
+    stack = tmp_path / "stack.yml"
+    stack.write_text("services: {db: {image: 'postgres:16', environment: {PASSWORD: hunter2}}}")
+    text = format_text(simswarm.audit(stack, nodes=1, jobs=1))
+    assert "    1 | services: {db: {image: 'postgres:16', environment…\n" in text
 
 
 def test_limitations_fail_only_a_strict_audit(report):
@@ -86,16 +118,9 @@ def test_an_unchecked_part_makes_a_passing_audit_undecided(report):
     assert summarize(replace(report, unchecked=("x",))).verdict == "fail"
 
 
-def test_verbose_headlines_mark_the_limitations(report):
-    lines = TextReport(report, summarize(report), None, width=10_000).format_verbose()
-    outages = [line for line in lines if line.startswith("OUTAGE")]
-    assert any("[single-node] (limitation)" in line for line in outages)
-    assert all("(limitation)" not in line for line in outages if "[never-restarted]" in line)
-
-
 def test_ci_results_mark_the_findings_that_are_not_new(report):
     first, *others = report.entries
     compared = replace(report, entries=(replace(first, is_new=False), *others))
     old, new, *_ = build_ci_outcomes(compared, Threshold())
-    assert "(not new)" in old.message
-    assert "(not new)" not in new.message
+    assert "not new: " in old.message
+    assert "not new: " not in new.message

@@ -29,9 +29,7 @@ def render_audit_page(
 
     `folder` is the directory of the saved scenarios, or None if they were not saved.
     """
-    groups = [*summary.problems, *summary.limitations, *summary.not_new, *summary.accepted]
-    if summary.brief_downtimes is not None:
-        groups.append(summary.brief_downtimes)
+    groups = (*summary.shown, *summary.tabulated)
     entries = [entry for group in groups for entry in group.entries][:MAX_REPLAYS]
     jobs = {
         entry.finding.key: pool.submit(

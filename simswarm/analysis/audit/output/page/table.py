@@ -2,25 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from simswarm.analysis.audit.experiments.weakness import INDEFINITE, SEVERITY_NOUNS, format_seconds
-from simswarm.analysis.audit.report import (
-    COLUMNS,
-    Cell,
-    Entry,
-    Report,
-    describe_hidden_downtimes,
-    get_report_column,
-)
+from simswarm.analysis.audit.experiments.weakness import INDEFINITE
+from simswarm.analysis.audit.output.content import HEADINGS, describe_cell, explain_table
+from simswarm.analysis.audit.report import Cell, Entry, Report, get_report_column
+from simswarm.analysis.audit.summary import Summary
 from simswarm.report.viewer.page import escape_html
-
-
-def get_status(entry: Entry) -> str:
-    """Return the CSS class of a finding: `accepted`, `limitation`, or else its severity."""
-    if entry.accepted:
-        return "accepted"
-    return entry.finding.severity if entry.is_actionable else "limitation"
 
 
 def get_anchor(entry: Entry) -> str:
@@ -28,42 +14,35 @@ def get_anchor(entry: Entry) -> str:
     return entry.file_name.removesuffix(".yaml")
 
 
-def render_table(report: Report) -> str:
+def render_table(report: Report, summary: Summary) -> str:
     """Return the table's section, or an empty string if no experiment has a result."""
     if not any(report.effects.values()):
         return ""
-    head = "".join(f'<th scope="col">{column}</th>' for column in ("service", *COLUMNS))
+    head = "".join(f'<th scope="col">{text}</th>' for text in ("service", *HEADINGS.values()))
     rows = []
-    for service, cells in report.effects.items():
-        entries = [entry for entry in report.entries if entry.finding.service in (service, None)]
-        row = "".join(_render_cell(cells.get(column), column, entries) for column in COLUMNS)
+    for service in report.effects:
+        row = "".join(_render_cell(report, summary, service, column) for column in HEADINGS)
         rows.append(f'<tr><th scope="row">{escape_html(service)}</th>{row}</tr>')
-    note = ""
-    if hidden := describe_hidden_downtimes(report):
-        note = f'<p class="muted">Even without a downtime, {escape_html(hidden)}.</p>'
+    notes = "".join(f'<p class="muted">{escape_html(text)}</p>' for text in explain_table(report))
     return (
         '<section id="downtime"><h2>Longest downtime</h2>'
         f"<table><thead><tr>{head}</tr></thead><tbody>{''.join(rows)}</tbody></table>"
-        f"{note}</section>"
+        f"{notes}</section>"
     )
 
 
-def _render_cell(cell: Cell | None, column: str, entries: Sequence[Entry]) -> str:
+def _render_cell(report: Report, summary: Summary, service: str, column: str) -> str:
+    cell, text = report.effects[service].get(column), describe_cell(report, service, column)
     if cell is None:
-        return '<td><span class="muted">not checked</span></td>'
-    downtime = format_seconds(cell.seconds) if cell.seconds else "none"
-    if cell.is_lower_bound:
-        downtime = f"at least {downtime}" if cell.seconds else "not checked"
-    entry = next((entry for entry in entries if _explains(entry, cell, column)), None)
-    if entry is None:
-        style = "" if cell.seconds or cell.has_lost_data else ' class="pass"'
-        loss = "<small>data loss</small>" if cell.has_lost_data else ""
-        return f"<td{style}><span>{downtime}{loss}</span></td>"
-    status = get_status(entry)
-    return (
-        f'<td class="{status}"><a href="#{escape_html(get_anchor(entry))}">{downtime}'
-        f"<small>{SEVERITY_NOUNS.get(status, status)}</small></a></td>"
-    )
+        return f'<td><span class="muted">{text}</span></td>'
+    for group in (*summary.shown, *summary.tabulated):
+        for entry in group.entries:
+            if entry.finding.service in (service, None) and _explains(entry, cell, column):
+                link = f'<a href="#{escape_html(get_anchor(entry))}">'
+                level = group.level
+                return f'<td class="{level}">{link}{text}<small>{level}</small></a></td>'
+    style = "" if cell.seconds or cell.has_lost_data else ' class="pass"'
+    return f"<td{style}><span>{text}</span></td>"
 
 
 def _explains(entry: Entry, cell: Cell, column: str) -> bool:
