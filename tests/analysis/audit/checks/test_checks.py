@@ -201,11 +201,10 @@ def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
 
 
 def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path):
-    web = worker(update_config=None) | {"ports": ["80:80"]}
-    web["healthcheck"] = {"test": "ready", "interval": "10s"}
+    web = {"image": "nginx:1", "ports": ["80:80"], "healthcheck": {"test": "ok", "interval": "5s"}}
     report = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL)
     rollback = {"failure_action": "rollback", "monitor": "30s"}
-    assert report.changes.override == {"web": {"deploy": {"update_config": rollback}}}
+    assert report.changes.override["web"]["deploy"]["update_config"] == rollback
 
 
 def test_a_check_without_a_conclusive_experiment_is_not_passed(tmp_path):

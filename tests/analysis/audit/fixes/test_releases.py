@@ -71,3 +71,12 @@ def test_a_rollback_that_starts_needs_no_fix(tmp_path, service):
     (entry,) = (entry for entry in report.entries if entry.finding.check == "broken-release")
     assert (entry.finding.severity, entry.is_actionable) == ("blip", False)
     assert "rollback" not in entry.advice
+
+
+def test_a_start_period_allows_for_a_known_start_time(tmp_path):
+    service, images = (
+        UPLOADS | {"healthcheck": HEALTH, "volumes": []},
+        {"app:1": {"listen": "120s"}},
+    )
+    proposal = propose(tmp_path, service, "slow-start", "outage", images=images)
+    assert nest_keys(proposal.keys) == {"healthcheck": {"start_period": "6m"}}
