@@ -58,7 +58,7 @@ def test_an_error_in_merged_files_points_to_the_file_that_causes_it(tmp_path, se
 
 @pytest.mark.slow
 def test_the_override_file_lists_the_outages_that_it_does_not_fix(tmp_path):
-    report = audited(tmp_path, {"app": {"image": "app:1", "command": "run", "deploy": LIMITED}})
+    report = audited(tmp_path, {"app": {"image": "app:1", "deploy": LIMITED}})
     text = format_override_file(report, report.origins[0], "", {})
     assert "never replaced" in text.partition("doesn't fix these outages")[2]
 
