@@ -63,10 +63,11 @@ def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
     findings = dict(zip(keys(said), said["findings"], strict=True))
     fixes = {key: finding["fix"] for key, finding in findings.items() if finding["fix"]}
     rollback = ("broken-release", "proxy")
-    assert list(fixes) == [five[0], five[2], rollback, *five[3:]]
-    assert [key for key, finding in findings.items() if finding["actionable"]] == list(fixes)
-    # The proxy's old task must stop first, so a rollback only shortens the downtime.
-    assert [key for key, fix in fixes.items() if not fix["holds"]] == [rollback]
+    assert list(fixes) == [five[0], five[2], rollback, five[3]]
+    assert [key for key, finding in findings.items() if finding["actionable"]] == [*fixes, five[4]]
+    assert findings[five[4]]["advice"].startswith("add a health check")
+    # Without a health check, a rollback only shortens the downtime.
+    assert [key for key, fix in fixes.items() if not fix["holds"]] == [five[2], rollback]
     assert fixes[rollback]["left"].startswith("a broken release of proxy takes it down for ")
     for finding in said["findings"]:
         assert simswarm.run(finding["scenario"]).verdict == "fail"

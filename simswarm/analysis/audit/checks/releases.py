@@ -27,7 +27,7 @@ from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
-from simswarm.swarm.model.specs import UpdateConfig
+from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 
 def check_broken_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
@@ -156,7 +156,9 @@ def _explain_broken_release(profile: Profile, effect: Effect) -> str:
             return 'max_failure_ratio tolerates the failure of all tasks, so the update "completes"'
         case "completed" if not profile.has_health_check and monitor <= BROKEN_RELEASE_LIFETIME:
             period = format_seconds(monitor / SECOND)
-            return f"Swarm watches a new task for only {period}, and then counts it as a success"
+            cause = f"Swarm watches a new task for only {period}, and then counts it as a success"
+            asks_for_rollback = update.failure_action == FailureAction.ROLLBACK
+            return f"{cause}, so the rollback never starts" if asks_for_rollback else cause
         case "completed":
             return 'the update continues although its tasks fail, and "completes"'
         case "paused" if profile.stops_all_tasks_at_once:
