@@ -35,7 +35,7 @@ class Suggestion:
     """Settings that are shown but not tested, because the user must do something else first."""
 
     prerequisite: str
-    """What the user must do, such as `add a health check`."""
+    """The step that the user must take, such as `add a health check`."""
     keys: Keys
     """The settings to add then; empty if the prerequisite is enough."""
     caveat: str = ""
