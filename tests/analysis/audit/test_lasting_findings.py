@@ -20,6 +20,6 @@ def test_a_loss_in_the_deploy_also_names_the_volume_that_stays_unused(tmp_path):
 
     (entry,) = (entry for entry in report.entries if entry.finding.severity == "data")
     assert entry.finding.message.startswith("this deploy")
-    assert "but its volume is at /var/lib/postgresql/data" in entry.finding.cause
+    assert "since its volume is at /var/lib/postgresql/data" in entry.finding.cause
     assert entry.advice.startswith("keep the old version, or dump the data")
     assert "a volume at /var/lib/postgresql " in entry.advice

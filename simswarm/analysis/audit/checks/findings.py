@@ -66,7 +66,7 @@ class Finding:
     obstacle: Obstacle | None = None
     """The reason why the service's tasks can't run, if that reason needs advice of its own."""
     effect: Effect | None = None
-    """What the experiment has recorded for the service."""
+    """The values that the experiment has recorded for the service."""
 
     @property
     def at(self) -> float:

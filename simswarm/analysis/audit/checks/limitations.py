@@ -1,6 +1,6 @@
 """Identifies the findings that no safe change to the stack file can remove.
 
-Such a limitation is reported in one line, and fails the audit only with `--strict`. Turning on the
+Such a limitation shows in the table, and fails the audit only with `--strict`. Turning on the
 rollback of a service with data, moving its storage and replicating it do not count as safe changes.
 Every other finding is actionable, even if the user has to write the change.
 """
@@ -13,7 +13,6 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 
-# The explanations fit one service or several, because the report lists services that share one.
 _ONLY_NODE = "everything stops while the only node is down"
 _TWO_NODES = "a swarm needs three nodes to survive the failure of a manager"
 NO_ROLLBACK = "a bad release stays down; a rollback may damage the data"

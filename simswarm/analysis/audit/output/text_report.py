@@ -52,7 +52,8 @@ class TextReport:
         ]
         if self.is_verbose:
             blocks.append(self._wrap_each("route: ", self._list_routes()))
-            blocks.append(self._wrap_each("assumed: ", report.assumptions))
+            assumptions = (*report.input_assumptions, *report.routine_assumptions)
+            blocks.append(self._wrap_each("assumed: ", assumptions))
         for block in filter(None, blocks):
             yield from (*block, "")
 

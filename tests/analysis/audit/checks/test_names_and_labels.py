@@ -20,6 +20,7 @@ from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.page.table import render_table
+from simswarm.analysis.audit.summary import summarize
 from tests.analysis.audit.audited import audited
 from tests.analysis.audit.checks.test_reachability import ROUTE, api, traefik, web
 from tests.analysis.audit.probed import TWO_NODES, set_up
@@ -133,4 +134,4 @@ def test_a_downtime_that_lasts_for_lack_of_a_quorum_is_linked_to_the_managers(tm
     report = audited(tmp_path, {"free": DB, "pinned": pinned}, cluster=TWO_NODES)
     assert report.effects["free"]["node failure"].lacks_quorum
     assert not report.effects["pinned"]["node failure"].lacks_quorum
-    assert render_table(report).count('href="#managers"') == 1
+    assert render_table(report, summarize(report)).count('href="#managers"') == 1
