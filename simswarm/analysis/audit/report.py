@@ -62,6 +62,8 @@ class Entry:
     """False if no safe change to the stack file removes the finding. `advice` then says why."""
     suggestion: Suggestion | None = None
     """The `advice` as values, if it includes settings or a health check."""
+    needs_server: bool = False
+    """True if the finding matters only if its service is a server, which is unknown."""
 
     @property
     def is_caused_by_deploy(self) -> bool:
@@ -81,12 +83,12 @@ class Threshold:
     severity: Severity = "outage"
     """The lowest severity that fails."""
     is_strict: bool = False
-    """True if limitations fail too."""
+    """True if limitations, and the downtimes of services that may not be servers, fail too."""
 
     def is_exceeded_by(self, entry: Entry) -> bool:
         """Return True if a finding fails the audit."""
         is_severe = SEVERITIES.index(entry.finding.severity) <= SEVERITIES.index(self.severity)
-        counts = entry.is_actionable or self.is_strict
+        counts = (entry.is_actionable and not entry.needs_server) or self.is_strict
         return is_severe and counts and entry.is_new and not entry.accepted
 
 
@@ -202,6 +204,7 @@ class Report:
             "accepted": entry.accepted or None,
             "new": entry.is_new,
             "actionable": entry.is_actionable,
+            "only_if_server": entry.needs_server,
         }
 
     def _fix_to_json(self, fix: Fix, service: str | None) -> Json:

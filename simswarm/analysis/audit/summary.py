@@ -34,7 +34,7 @@ class Group:
         """The sentence that says what can happen to the group's services."""
         *others, last = (entry.finding.service or "" for entry in self.entries)
         names = f"{', '.join(others)} or {last}" if others else last
-        return describe_risk(self.first.finding, names)
+        return describe_entry(self.first, names)
 
 
 @dataclass(frozen=True)
@@ -54,6 +54,12 @@ class Summary:
         counts = f"{plural(levels.count('error'), 'error')}, "
         counts += plural(levels.count("warning"), "warning")
         return f"{counts}, {self.unchecked} not checked" if self.unchecked else counts
+
+
+def describe_entry(entry: Entry, names: str) -> str:
+    """Return the sentence that says what can happen to some services, and on what condition."""
+    risk = describe_risk(entry.finding, names)
+    return f"{risk}; this matters only if {names} is a server" if entry.needs_server else risk
 
 
 def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
@@ -86,6 +92,6 @@ def _merge(entries: Iterable[Entry], level: Literal["error", "warning"]) -> tupl
     for entry in entries:
         finding = entry.finding
         problem = finding.check, describe_risk(finding, ""), finding.cause, finding.place.file
-        status = entry.accepted, entry.is_new, entry.is_actionable
+        status = entry.accepted, entry.is_new, entry.is_actionable, entry.needs_server
         groups.setdefault((problem, status), []).append(entry)
     return tuple(Group(tuple(members), level) for members in groups.values())

@@ -163,11 +163,10 @@ def test_a_renamed_stack_loses_its_volumes_unless_it_names_them(
 
 
 def test_a_skipped_service_leaves_the_audit_undecided_only_if_it_has_changed(tmp_path):
-    policy = {"restart_policy": {"condition": "on-failure"}}
-    old = {"migrate": {"image": "app:1", "command": "manage.py migrate", "deploy": policy}}
+    old = {"app": {"image": "app:1", "deploy": {"replicas": 1000}}}
     report = compare(tmp_path, old, old)
-    assert (report.unchecked, report.caveats) == ((), ("not checked, but unchanged: migrate",))
-    assert compare(tmp_path, old, {"migrate": old["migrate"] | {"image": "app:2"}}).unchecked
+    assert (report.unchecked, report.caveats) == ((), ("not checked, but unchanged: app",))
+    assert compare(tmp_path, old, {"app": old["app"] | {"image": "app:2"}}).unchecked
 
 
 @pytest.mark.slow

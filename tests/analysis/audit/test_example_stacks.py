@@ -40,7 +40,7 @@ EXPECTED = {
     "only-a-job.yml": Expected(0),
     "peer-discovery.yml": Expected(1, ("broken-release",), ("healthcheck", "start-first")),
     "replica-set.yml": Expected(0),
-    "runs-once.yml": Expected(3, (), ("condition",)),
+    "runs-once.yml": Expected(0, ("broken-release", "never-restarted"), ("condition",)),
     "two-servers.yml": Expected(1, ("two-writers",)),
     "version-3.yml": Expected(1, ("broken-release",)),
 }

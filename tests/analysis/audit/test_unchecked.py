@@ -36,7 +36,6 @@ def set_up(directory, **keys):
 @pytest.mark.parametrize(
     ("keys", "reason"),
     [
-        ({"deploy": {"restart_policy": {"condition": "none"}}}, "seems to run once"),
         ({"healthcheck": {"test": "true", "interval": "9999h"}}, "waits 9999h"),
         ({"deploy": {"replicas": 100_000}}, "has 100,000 replicas"),
     ],

@@ -17,7 +17,7 @@ from simswarm.analysis.audit.experiments.expectations import (
     expect_availability,
     expect_no_failed_requests,
 )
-from simswarm.analysis.audit.experiments.kinds import Experiment
+from simswarm.analysis.audit.experiments.kinds import Deploy, Experiment
 from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.experiments.setup import Setup
@@ -82,6 +82,12 @@ class Finding:
     def key(self) -> Key:
         """The check and service, which identify the finding within a report."""
         return self.check, self.service
+
+    @property
+    def affects_only_servers(self) -> bool:
+        """True for a downtime. A one-off command too needs its data, its hosts and its deploy."""
+        is_broken = self.check in ("never-starts", "unreachable")
+        return not (self.severity == "data" or is_broken or isinstance(self.experiment, Deploy))
 
     def is_worse_than(self, other: Finding | None) -> bool:
         """Return True if this finding is more severe than `other`, or if `other` is None."""

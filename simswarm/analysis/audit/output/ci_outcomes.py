@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from simswarm.analysis.audit.output.content import list_details
 from simswarm.analysis.audit.report import Report, Threshold
-from simswarm.analysis.audit.wording import describe_risk
+from simswarm.analysis.audit.summary import describe_entry
 from simswarm.report.pipeline import Outcome, Status
 from simswarm.swarm.base.words import plural
 
@@ -20,7 +20,7 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
     for entry in report.entries:
         finding = entry.finding
         name = " of ".join(filter(None, finding.key))
-        lines = [describe_risk(finding, finding.service or "")]
+        lines = [describe_entry(entry, finding.service or "")]
         for label, text, code in list_details(report, [entry], is_verbose=False):
             lines += [f"{label}: {text}" if label else text, *code]
         message = "\n".join(lines)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from simswarm.analysis.audit.assumptions import HOW_TO_DECLARE
 from simswarm.analysis.audit.checks.restarts import may_not_restart
 from simswarm.analysis.audit.experiments.weakness import INDEFINITE, format_seconds
 from simswarm.analysis.audit.fixes.changes import nest_keys
@@ -85,6 +86,8 @@ def list_details(report: Report, entries: Sequence[Entry], *, is_verbose: bool) 
     yield from _list_fixes(report, entries)
     yield from _join("trade-off", (text for one in entries if one.fix for text in one.fix.tradeoff))
     yield from _list_suggestions(entries)
+    if first.needs_server:
+        yield Detail("to decide", HOW_TO_DECLARE)
 
 
 def _join(label: str, texts: Iterable[str]) -> list[Detail]:

@@ -64,7 +64,7 @@ def _format_remaining_findings(report: Report, origin: StackOrigin) -> Iterator[
     remaining = [
         entry
         for entry in report.entries
-        if entry.finding.service in origin.keys and entry.is_actionable
+        if entry.finding.service in origin.keys and entry.is_actionable and not entry.needs_server
         if entry.fix is None and not entry.accepted and entry.finding.key not in fixed_by_pins
     ]
     for severity, title in (("data", "risks to data"), ("outage", "outages")):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.lifetime import infer_short_lived_reason
+from simswarm.analysis.audit.services.lifetime import is_configured_like_job, retries_own_command
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.runner.results.result import Json
 from simswarm.scenario.containers import forecast_service
@@ -36,9 +38,21 @@ def find_excluded_services(audit_input: AuditInput) -> dict[str, str]:
     return reasons
 
 
-def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
-    """Return the services that appear to be one-off or periodic jobs, with reasons."""
-    profiles, reasons = build_profiles(audit_input), {}
+class UndeclaredServices(NamedTuple):
+    """The services with limited restarts that neither a declaration nor a sign marks as servers."""
+
+    likely_one_shots: tuple[str, ...] = ()
+    """Those that run once or periodically according to their structure, and are left out."""
+    possible_servers: tuple[str, ...] = ()
+    """Those that may be either. They are audited, but their downtime is only a warning."""
+
+
+def classify_undeclared_services(audit_input: AuditInput) -> UndeclaredServices:
+    """Find the likely one-off commands and the ambiguous services, among those not excluded."""
+    audit_input = audit_input.without_services(find_excluded_services(audit_input))
+    profiles = build_profiles(audit_input)
+    one_shots: list[str] = []
+    ambiguous: list[str] = []
     data_of_servers = {
         directory.location.address
         for profile in profiles.values()
@@ -53,10 +67,13 @@ def find_likely_one_shots(audit_input: AuditInput) -> dict[str, str]:
         is_client = profile.storage.is_store and not data.runs_server
         own = {directory.location.address for directory in data.mounted}
         is_helper = is_client or (bool(own) and own <= data_of_servers)
-        reason = infer_short_lived_reason(profile.spec.task.container, profile.restart)
-        if reason and (is_helper or not _has_persistent_data(audit_input, profile)):
-            reasons[name] = reason
-    return reasons
+        if not is_helper and _has_persistent_data(audit_input, profile):
+            continue
+        if is_configured_like_job(profile.restart):
+            one_shots.append(name)
+        elif retries_own_command(profile.spec.task.container, profile.restart):
+            (one_shots if is_helper else ambiguous).append(name)
+    return UndeclaredServices(tuple(one_shots), tuple(ambiguous))
 
 
 def _has_persistent_data(audit_input: AuditInput, profile: Profile) -> bool:

@@ -6,8 +6,9 @@ import pytest
 
 from simswarm.analysis.audit.experiments.kinds import Release, TaskExit
 from simswarm.analysis.audit.experiments.planning import SLOW_START
-from simswarm.analysis.audit.services.exclusions import find_likely_one_shots
-from tests.analysis.audit.audited import CAREFUL, HEALTH
+from simswarm.analysis.audit.services.exclusions import classify_undeclared_services
+from simswarm.analysis.audit.summary import summarize
+from tests.analysis.audit.audited import CAREFUL, HEALTH, audited
 from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
 ON_FAILURE = {"image": "app:1", "deploy": {"restart_policy": {"condition": "on-failure"}}}
@@ -39,7 +40,7 @@ def test_the_structure_of_a_service_shows_a_server_whatever_its_command(
     service = ON_FAILURE | keys | {"command": command, "deploy": ON_FAILURE["deploy"] | deploy}
     setup = set_up(tmp_path, {"migrate": service})
     assert setup.profiles["migrate"].may_run_once != is_server
-    assert bool(find_likely_one_shots(setup.audit_input)) != is_server
+    assert any(classify_undeclared_services(setup.audit_input)) != is_server
 
 
 @pytest.mark.parametrize(
@@ -59,7 +60,31 @@ def test_a_command_with_data_is_skipped_only_if_a_server_owns_it(tmp_path, sourc
     db = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
     owner = ON_FAILURE | {"command": "./prepare", "volumes": [f"{source}:/data"]}
     setup = set_up(tmp_path, {"db": db, "owner": owner})
-    assert bool(find_likely_one_shots(setup.audit_input)) == is_skipped
+    assert classify_undeclared_services(setup.audit_input) == (("owner",) if is_skipped else (), ())
+
+
+@pytest.mark.parametrize("policy", [{"condition": "none"}, {"delay": "24h"}])
+def test_a_likely_one_shot_is_left_out_with_a_note(tmp_path, policy):
+    services = {"app": {"image": "app:1", "deploy": {"restart_policy": policy}}}
+    report = audited(tmp_path, services)
+    assert (report.decide_verdict(), report.profiles) == ("pass", {})
+    (note,) = report.verdict_notes
+    assert "left out: app" in note
+    declared = set_up(tmp_path, services, audit={"one_shot": []})
+    assert classify_undeclared_services(declared.audit_input) == ((), ())
+
+
+@pytest.mark.slow
+def test_the_downtime_of_a_possible_server_fails_only_once_it_is_declared(tmp_path):
+    services = {"app": ON_FAILURE | {"command": "python worker.py"}}
+    report = audited(tmp_path, services, cluster=TWO_NODES)
+    assert (report.decide_verdict(), report.decide_verdict(strict=True)) == ("pass", "fail")
+    assert summarize(report).shown[0].risk.endswith("only if app is a server")
+    assert report.changes.override == {}
+    server = audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": []})
+    assert server.decide_verdict() == "fail"
+    assert ("never-restarted", "app") in [one.finding.key for one in server.entries if one.fix]
+    assert not audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": ["app"]}).entries
 
 
 @pytest.mark.slow

@@ -15,8 +15,8 @@ from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.services.exclusions import (
+    classify_undeclared_services,
     find_excluded_services,
-    find_likely_one_shots,
 )
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.files.problems import ScenarioErrors
@@ -106,7 +106,7 @@ def test_declarations_concern_only_their_own_stack():
     audit_input = read_audit_input(stacks, InputOptions())
     assert find_reason(audit_input, "patching", "a_db") == "at night"
     assert find_reason(audit_input, "patching", "b_db") == ""
-    assert list(find_likely_one_shots(audit_input)) == ["c_migrate"]
+    assert classify_undeclared_services(audit_input).likely_one_shots == ("c_migrate",)
     profiles = build_profiles(audit_input)
     assert not profiles["a_db"].storage.local
     assert profiles["b_db"].storage.local

@@ -6,12 +6,12 @@ from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
 from simswarm.analysis.audit.report import Threshold
 from tests.analysis.audit.audited import audited
 
-ONE_SHOT = {"app": {"image": "app:1", "deploy": {"restart_policy": {"condition": "none"}}}}
+OVERSIZED = {"app": {"image": "app:1", "deploy": {"replicas": 1000}}}
 
 
 def test_caveats_are_warnings_except_for_the_list_of_old_files(tmp_path):
     caveats = ("scaled to 0 replicas: db",)
-    report = audited(tmp_path, ONE_SHOT)
+    report = audited(tmp_path, OVERSIZED)
     report = replace(report, unchecked=(), caveats=caveats, compared_files=("old.yml",))
     assert report.verdict_notes == ("compared with old.yml: only new findings fail", *caveats)
     (outcome,) = build_ci_outcomes(report, Threshold())
@@ -19,7 +19,7 @@ def test_caveats_are_warnings_except_for_the_list_of_old_files(tmp_path):
 
 
 def test_a_skipped_service_has_its_file_and_line(tmp_path):
-    (outcome,) = build_ci_outcomes(audited(tmp_path, ONE_SHOT), Threshold())
+    (outcome,) = build_ci_outcomes(audited(tmp_path, OVERSIZED), Threshold())
     lines = (tmp_path / "stack.yml").read_text().splitlines()
     assert outcome.place.file.endswith("stack.yml")
     assert "app:" in lines[outcome.place.line - 1]

@@ -7,8 +7,8 @@ import pytest
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.services.exclusions import (
+    classify_undeclared_services,
     find_excluded_services,
-    find_likely_one_shots,
 )
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.swarm.base.errors import ScenarioError
@@ -96,13 +96,11 @@ def test_services_that_are_meant_to_end_are_left_out(tmp_path):
         "web": restarted(condition="none") | PORT,
     }
     audit_input = subject_of(tmp_path, services)
-    assert (set(find_excluded_services(audit_input)), set(find_likely_one_shots(audit_input))) == (
-        {"cron"},
-        {"migrate", "prune"},
-    )
+    assert set(find_excluded_services(audit_input)) == {"cron"}
+    assert classify_undeclared_services(audit_input) == (("prune",), ("migrate",))
     told = subject_of(tmp_path, services, audit={"one_shot": ["worker"]})
     assert set(find_excluded_services(told)) == {"worker", "cron"}
-    assert find_likely_one_shots(told) == {}
+    assert classify_undeclared_services(told) == ((), ())
 
 
 @pytest.mark.parametrize(
@@ -116,7 +114,8 @@ def test_no_assumption_skips_a_service_with_data(tmp_path, policy):
         "directory": {"image": "app:1", "volumes": ["/srv/app:/config"], **common},
         "nothing": {"image": "app:1", **common},
     }
-    assert set(find_likely_one_shots(subject_of(tmp_path, services))) == {"nothing"}
+    one_shots, ambiguous = classify_undeclared_services(subject_of(tmp_path, services))
+    assert one_shots + ambiguous == ("nothing",)
 
 
 def test_clients_reach_called_services_and_operators_reach_dashboards(tmp_path):
