@@ -68,7 +68,7 @@ def describe_fault(experiment: Experiment) -> str:
             failed = f"{domain or f'node {experiment.description}'} failed"
             return f"when {failed} after rolling reboots" if is_after_patch else f"after {failed}"
         case Patch():
-            return "during rolling reboots"
+            return "while the nodes were drained and rebooted in turn"
         case Release(kind="broken"):
             lifetime = format_seconds(BROKEN_RELEASE_LIFETIME / SECOND)
             return f"with an image that never answers and exits after {lifetime}"
@@ -130,4 +130,4 @@ def _describe_effect(finding: Finding, name: str, effect: Effect) -> str:
         return f"{name} stayed down" if effect.is_down else f"requests to {name} kept failing"
     if effect.down >= effect.failing:
         return f"{name} was down for {format_seconds(effect.down)}"
-    return f"{name} failed {format_seconds(effect.failing)} worth of requests"
+    return f"{name} failed as many requests as it gets in {format_seconds(effect.failing)}"

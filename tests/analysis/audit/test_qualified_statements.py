@@ -74,7 +74,7 @@ def test_failed_requests_of_a_running_service_are_not_called_a_period(tmp_path):
     web = WEB | {"ports": ["80:80"], "deploy": {"replicas": 3}}
     report = audited(tmp_path, {"web": web}, cluster=ONE_NODE)
     (finding,) = (item for item in report.findings if item.check == "deploy-loses-requests")
-    assert finding.message.endswith(" s worth of requests")
+    assert "fails as many requests as it gets in " in finding.message
 
 
 @pytest.mark.slow

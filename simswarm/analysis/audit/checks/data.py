@@ -253,7 +253,7 @@ def _report_data_loss(context: Context, profile: Profile) -> Weakness:
         message = f"{name} can restart on another node, with an empty {data[0].kind}"
         cause = (
             "a deploy, a drain or a node failure can move the task, "
-            f"but not the {' or the '.join(map(str, data))}"
+            f"but the {' and the '.join(map(str, data))} can't follow it"
         )
         if labels := find_ambiguous_labels(context.setup, profile):
             nodes = profile.eligible_nodes

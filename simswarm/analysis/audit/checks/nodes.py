@@ -10,6 +10,7 @@ from simswarm.analysis.audit.checks.context import (
 from simswarm.analysis.audit.checks.restarts import may_not_restart, report_not_restarted
 from simswarm.analysis.audit.experiments.kinds import REBOOT, Crash
 from simswarm.analysis.audit.experiments.observation import FAULT, Effect
+from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import (
     CONSTRAINTS_KEY,
     INDEFINITE,
@@ -162,6 +163,12 @@ def _check_quorum(
     )
 
 
+def can_lose_quorum_in_reboot(setup: Setup, profile: Profile) -> bool:
+    """Return True if a service can run on a manager that the Raft quorum can't do without."""
+    managers = setup.audit_input.scenario.cluster.manager_names
+    return len(managers) < 3 and any(node in managers for node in profile.nodes)
+
+
 def check_maintenance(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
     """Return the weakness of a service that rolling maintenance has revealed, if any."""
     if context.observation.incomplete_reason and effect.shortage and may_not_restart(profile):
@@ -177,11 +184,11 @@ def check_maintenance(context: Context, profile: Profile, effect: Effect) -> Wea
         weakness = _report_failed_needs("patching", message, profile.name, effect)
         return weakness._replace(keys=REPLICAS_KEY, seconds=effect.down)
     if len(profile.nodes) == 1 or effect.down * SECOND >= REBOOT + effect.start_time:
-        cause = (
-            _SINGLE_NODE_CAUSE
-            if len(profile.nodes) == 1
-            else "no other node can run the service's task"
-        )
+        cause = "no other node can run the service's task"
+        if len(profile.nodes) == 1:
+            cause = _SINGLE_NODE_CAUSE
+        elif can_lose_quorum_in_reboot(context.setup, profile):
+            cause = f"the managers lose their quorum before the task is replaced, or {cause}"
         off = (f"maintenance takes a node offline for {format_seconds(REBOOT / SECOND)}",)
         return Weakness(
             "patching", message, cause, CONSTRAINTS_KEY, effect.down, off, needs_node=True

@@ -113,7 +113,7 @@ def _describe_failed_requests(effect: Effect) -> str:
     """Describe a finite downtime, which is a period only if no task was listening for that long."""
     if effect.down >= effect.failing:
         return f"fails requests for {format_seconds(effect.down)}"
-    return f"fails {format_seconds(effect.failing)} worth of requests"
+    return f"fails as many requests as it gets in {format_seconds(effect.failing)}"
 
 
 def has_interrupted_quorum(profile: Profile, effect: Effect) -> bool:
@@ -156,9 +156,10 @@ def _explain_broken_release(profile: Profile, effect: Effect) -> str:
             return 'max_failure_ratio tolerates the failure of all tasks, so the update "completes"'
         case "completed" if not profile.has_health_check and monitor <= BROKEN_RELEASE_LIFETIME:
             period = format_seconds(monitor / SECOND)
-            cause = f"Swarm watches a new task for only {period}, and then counts it as a success"
-            asks_for_rollback = update.failure_action == FailureAction.ROLLBACK
-            return f"{cause}, so the rollback never starts" if asks_for_rollback else cause
+            cause = f"Swarm watches a new task for only {period} before it moves on"
+            if update.failure_action == FailureAction.ROLLBACK:
+                return f"{cause}, so the rollback never starts"
+            return f"no rollback is requested, and {cause}"
         case "completed":
             return 'the update continues although its tasks fail, and "completes"'
         case "paused" if profile.stops_all_tasks_at_once:

@@ -35,7 +35,7 @@ def report_not_restarted(
     if restart.condition == RestartCondition.NONE or context.experiment == TaskExit(profile.name):
         setting = f"condition: {restart.condition.name.lower().replace('_', '-')}"
         if restart.condition == RestartCondition.ON_FAILURE:
-            setting += ", but servers often exit with 0 when Docker stops"
+            setting += ", but servers often exit with 0 when a node shuts down without a drain"
     elif restart.condition == RestartCondition.ON_FAILURE:
         setting += "; and condition: on-failure doesn't replace a task that exits with 0"
     count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}

@@ -40,6 +40,8 @@ class Suggestion:
     """The settings to add then; empty if the prerequisite is enough."""
     caveat: str = ""
     """The harm that following the suggestion can do to some programs."""
+    tradeoff: tuple[str, ...] = ()
+    """The known drawbacks of the settings."""
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ from simswarm.analysis.audit.checks.doubtful_pins import (
 from simswarm.analysis.audit.checks.findings import Finding, Key
 from simswarm.analysis.audit.checks.limitations import explain_limitation
 from simswarm.analysis.audit.checks.memory import advise_on_memory
+from simswarm.analysis.audit.checks.nodes import can_lose_quorum_in_reboot
 from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.experiments.kinds import Crash, Domain, Experiment, Partition, Release
 from simswarm.analysis.audit.experiments.probe import Probe
@@ -343,9 +344,11 @@ def _propose_restart_fix(setup: Setup, restart: RestartPolicy) -> Proposal:
     return Proposal(f"restart_policy: {format_flow_style(policy)}", keys, tuple(tradeoff))
 
 
-def _advise_on_full_nodes(profile: Profile) -> str:
+def _advise_on_full_nodes(setup: Setup, profile: Profile) -> str:
     """Return advice for a service whose task finds no room on its other eligible nodes."""
     advice = "add an eligible node with room for its task"
+    if can_lose_quorum_in_reboot(setup, profile):
+        advice = f"use three managers; if the other nodes are full, {advice}"
     if profile.spec.task.reservations != Resources():
         advice += f", or {_ROOM_ADVICE['insufficient resources']}"
     return advice + warn_of_more_room(profile)
@@ -373,7 +376,7 @@ def _advise_on_constraints(setup: Setup, profile: Profile) -> str:
 def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
     if finding.severity == "outage":
         if finding.check == "patching" and len(profile.nodes) > 1:  # They are eligible, but full.
-            return Proposal(_advise_on_full_nodes(profile))
+            return Proposal(_advise_on_full_nodes(setup, profile))
         return Proposal(_advise_on_constraints(setup, profile))
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")

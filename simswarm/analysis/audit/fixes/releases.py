@@ -96,15 +96,15 @@ def _suggest_health_check(
     caveat = _warn_of_peer_discovery(profile)
     if not is_data_safe_during_restart(setup, profile):
         caveat += f"; {UNSAFE}"
-    suggestion = Suggestion("add a health check", settings.keys, caveat)
+    suggestion = Suggestion("add a health check", settings.keys, caveat, settings.tradeoff)
     also = f", and set {settings.description}" if settings.keys else ""
     return Proposal(f"{suggestion.prerequisite}{also}; {caveat}", suggestion=suggestion)
 
 
 def _warn_of_peer_discovery(profile: Profile) -> str:
     return (
-        "Swarm's DNS lists only healthy tasks, so a program that needs "
-        f"tasks.{profile.name} in order to start never becomes healthy"
+        f"skip the health check if {profile.name} must look up tasks.{profile.name} in order to "
+        "start: Swarm's DNS lists only healthy tasks, so it would never become healthy"
     )
 
 
@@ -153,7 +153,7 @@ def _build_update_settings(
     elif profile.is_polled and is_seamless and (label := _get_virtual_ip_label(setup, profile)):
         keys["deploy", "labels", label] = "true"
         parts.append(f"the label {label}")
-        tradeoff.append("load balancing moves from Traefik to Swarm")
+        tradeoff.append("Swarm balances the load instead of Traefik, which notices new tasks late")
     return Proposal(", ".join(parts), keys, tuple(tradeoff))
 
 

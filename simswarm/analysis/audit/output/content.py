@@ -106,7 +106,7 @@ def _describe_runs(entries: Sequence[Entry]) -> str:
         text += f" With the fix, {' and '.join(left)}."
     if cured := [name for name, fix in fixes.items() if fix.holds]:
         for_whom = f" for {', '.join(cured)}" if len(cured) < len(entries) else ""
-        text += f" The fix prevented this{for_whom}."
+        text += f" The fix removed this finding{for_whom}."
     return text
 
 
@@ -127,8 +127,8 @@ def _list_fixes(report: Report, entries: Sequence[Entry]) -> Iterator[Detail]:
             by_advice.setdefault(entry.advice, []).append(entry.finding.service or "")
     for number, ((yaml, is_guarded), names) in enumerate(by_yaml.items()):
         condition = ", but only together with the pin to its data" if is_guarded else ""
-        label, verb = "" if pins or number else "fix", "then add" if pins else "add"
-        yield Detail(label, f"{verb} to {', '.join(names)}{condition}:", yaml)
+        label, verb = "" if pins or number else "fix", "then set" if pins else "set"
+        yield Detail(label, f"{verb} for {', '.join(names)}{condition}:", yaml)
     label = "fix" if entries[0].is_actionable else "no safe fix"
     for advice, services in by_advice.items():
         is_for_all = len(services) == len(entries)
@@ -141,8 +141,9 @@ def _list_suggestions(entries: Sequence[Entry]) -> Iterator[Detail]:
         if (suggestion := entry.suggestion) is not None:
             text = f"for {entry.finding.service}, {suggestion.prerequisite}"
             yaml = tuple(_format_yaml(nest_keys(suggestion.keys)))
-            text += ", and set these keys (not simulated):" if yaml else " (not simulated)"
-            yield Detail("fix", text, yaml)
+            text += ", and then set these keys" if yaml else ""
+            yield Detail("fix", f"{text} (the audit can't test this){':' if yaml else ''}", yaml)
+            yield from _join("trade-off", suggestion.tradeoff)
             yield from _join("caution", [suggestion.caveat])
 
 
@@ -171,7 +172,9 @@ def describe_cell(report: Report, service: str, column: str) -> str:
         downtime = "until it returns"
     else:
         downtime = "until you step in"
-    return f"{downtime}, data lost" if cell.has_lost_data else downtime
+    if not cell.has_lost_data:
+        return downtime
+    return "data lost" if downtime == "none" else f"{downtime}, data lost"
 
 
 def explain_table(report: Report) -> Iterator[str]:

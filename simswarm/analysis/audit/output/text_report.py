@@ -19,12 +19,11 @@ from simswarm.analysis.audit.output.content import (
     list_details,
 )
 from simswarm.analysis.audit.output.saving import suggest_override_name
-from simswarm.analysis.audit.report import Entry, Report
+from simswarm.analysis.audit.report import Entry, Report, get_report_column
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.files.problems import format_headline
 
 WIDTH = 110
-_TABULATED = "A downtime without a finding above is brief, or has no safe fix; -v explains it."
 _INDENT, _VERDICT_INDENT = " " * 3, " " * 6
 
 
@@ -125,8 +124,15 @@ class TextReport:
             lines = [rows[0][0], *_align([("", *rows[0][1:]), *rows[1:]], gap=2)]
         yield from lines
         yield from self._wrap_each("", explain_table(report))
-        if self.summary.tabulated and not self.is_verbose:
-            yield from self._wrap("", _TABULATED)
+        lasting = {
+            f"{finding.service} ({HEADINGS[get_report_column(finding.experiment)]})"
+            for group in self.summary.tabulated
+            for finding in (entry.finding for entry in group.entries)
+            if finding.severity != "blip" and finding.service is not None
+        }
+        if lasting and not self.is_verbose:
+            outages = ", ".join(sorted(lasting))
+            yield from self._wrap("", f"These outages have no safe fix; -v says why: {outages}.")
 
     def _list_routes(self) -> Iterator[str]:
         """Yield each request route, omitting routes that are a prefix of another."""

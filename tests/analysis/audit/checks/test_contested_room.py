@@ -62,3 +62,14 @@ def test_a_fix_is_not_blamed_for_a_service_that_has_no_room_anyway(tmp_path):
 
     (entry,) = (entry for entry in report.entries if entry.finding.check == "slow-start")
     assert entry.fix is not None, entry.advice
+
+
+@pytest.mark.slow
+def test_the_reboot_of_the_only_manager_is_not_blamed_on_full_nodes(tmp_path):
+    services = {name: {"image": "app:1"} for name in "abc"}  # One starts on the manager.
+
+    report = audited(tmp_path, services, cluster={"managers": 1, "workers": 2})
+
+    (entry,) = (entry for entry in report.entries if entry.finding.check == "patching")
+    assert entry.finding.cause.startswith("the managers lose their quorum")
+    assert entry.advice.startswith("use three managers")

@@ -59,7 +59,7 @@ def test_a_finding_has_its_source_line_its_evidence_and_its_fix(report):
     assert source == f"{number:>5} | {Path(file).read_text().splitlines()[int(number) - 1]}"
     assert "simulated: after a task exited with code 0, queue was left with 0 running" in block
     keys = {"deploy": {"restart_policy": {"condition": "any"}}}
-    snippet = block.split("add to queue:\n")[1].split("   trade-off")[0]
+    snippet = block.split("set for queue:\n")[1].split("   trade-off")[0]
     assert Document(dedent(snippet), "").data == keys
 
 
@@ -84,6 +84,7 @@ def test_a_pass_shows_limitations_in_the_table_and_states_its_scope(report):
     text = format_text(only(report, "db"))
     assert re.search(r"^db +until it returns +\d+ s +\d s +until you roll back$", text, re.M)
     assert "[single-node]" not in text
+    assert "no safe fix; -v says why: db (broken release), db (node fails)" in text
     assert text.endswith(f"\nPASS  0 errors, 0 warnings. {CONTRACT}")
 
 
