@@ -105,7 +105,9 @@ FAIL_ON = Annotated[
 STRICT = Annotated[
     bool,
     typer.Option(
-        "--strict", help="Also fail on limitations, which no safe change to the stack file removes."
+        "--strict",
+        help="Also fail on limitations, which no safe change to the stack file removes, and on the "
+        "downtimes of a service that may be a one-off command.",
     ),
 ]
 FIX = Annotated[
