@@ -116,7 +116,7 @@ def test_the_lbswarm_label_suits_the_version_and_the_other_labels(tmp_path, tag,
     service = api(deploy={"replicas": 2, "labels": ROUTE | labels})
     setup = set_up(tmp_path, {"proxy": traefik(image=f"traefik:{tag}"), "web": service})
     proposal = propose_release_fix(setup, setup.profiles["web"], is_broken=False)
-    assert ("deploy", "labels", f"traefik.{group}.lbswarm") in proposal.keys
+    assert ("deploy", "labels", f"traefik.{group}.lbswarm") in proposal.suggestion.keys
 
 
 def test_labels_are_located_in_the_users_file_rather_than_the_generated_override(tmp_path):
