@@ -2,8 +2,8 @@
 
 The checks compare a node's member list and table entries before and after a step with the message
 that it received. The invariants hold under any fault, and allow for Docker's deviations from the
-papers (`docs/explanation/gossip.md`). Their cost grows with the size of the tables, so only the
-first `MAX_CHECKED_NODES` nodes are checked.
+papers (`docs/contributing/gossip-validation.md`). Their cost grows with the size of the tables, so
+only the first `MAX_CHECKED_NODES` nodes are checked.
 
 Eventual convergence of the tables is checked in `tests/oracles/network/`.
 """

@@ -1,7 +1,7 @@
 """Generates the reference page that maps each rule of Swarm to the invariants that check it.
 
-`python -m tests.acceptance.watched` writes `docs/reference/invariants.md` from `watched.toml` and
-the rows of the acceptance table.
+`python -m tests.acceptance.watched` writes `docs/contributing/invariants.md` from `watched.toml`
+and the rows of the acceptance table.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 from simswarm.check.monitor import Monitor
 from tests.acceptance.table import TESTS, Area, areas
 
-PAGE = TESTS.parent / "docs/reference/invariants.md"
+PAGE = TESTS.parent / "docs/contributing/invariants.md"
 LIST = Path(__file__).with_name("watched.toml")
 
 INTRODUCTION = """\

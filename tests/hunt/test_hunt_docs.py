@@ -13,7 +13,7 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import play
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
 
-PAGE = Path(__file__).parents[2] / "docs/reference/hunted-members.md"
+PAGE = Path(__file__).parents[2] / "docs/contributing/hunted-members.md"
 
 
 def named() -> set[str]:

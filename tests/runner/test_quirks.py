@@ -11,7 +11,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_the_table_equals_the_enum():
-    page = (ROOT / "docs" / "reference" / "quirks.md").read_text()
+    page = (ROOT / "docs" / "explanation" / "surprising-behavior.md").read_text()
     rows = re.findall(r"^\| (.+) \| (.+) \| (.+) \|$", page, re.MULTILINE)[2:]
     assert rows == [(quirk.label, quirk.effect, quirk.source) for quirk in Quirk]
 

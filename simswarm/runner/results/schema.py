@@ -174,8 +174,8 @@ class Expectation(TypedDict):
     event.
     """
     quirks: NotRequired[list[str]]
-    """The [quirks of Docker](quirks.md) that kept Swarm waiting when `update` or `converged` missed
-    its deadline.
+    """The [quirks of Docker](../explanation/surprising-behavior.md) that kept Swarm waiting when
+    `update` or `converged` missed its deadline.
     """
     partial: NotRequired[bool]
     """True if the run ended before the measurement was complete."""
@@ -194,7 +194,7 @@ class Invariant(TypedDict):
     """The result of an invariant."""
 
     name: str
-    """The name of the [invariant](invariants.md)."""
+    """The name of the [invariant](../contributing/invariants.md)."""
     checked: int
     """The number of times that it was checked."""
     violations: list[Violation]
@@ -458,7 +458,7 @@ class Result(State):
     `begin`, `deployed` and `patch`, appear only if they didn't pass.
     """
     invariants: list[Invariant]
-    """The results of the [invariants](invariants.md)."""
+    """The results of the [invariants](../contributing/invariants.md)."""
     data_left_behind: NotRequired[list[LeftBehindData]]
     """Tasks that started without the data that an earlier task in the same slot wrote; absent in a
     Raft-only run.

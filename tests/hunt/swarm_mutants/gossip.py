@@ -1,7 +1,8 @@
 """Planted bugs of gossip: the member list, NetworkDB and their queues (group Q).
 
 Docker 20.10 has Q01, Q02, Q08 and Q10 as they were reported, and so has the correct code. What is
-planted under these ids is the same mistake, taken one step further (`docs/explanation/gossip.md`).
+planted under these ids is the same mistake, taken one step further
+(`docs/contributing/gossip-validation.md`).
 """
 
 from __future__ import annotations
