@@ -1,4 +1,4 @@
-"""The reference lists every quirk of Docker, and some check exempts each of them."""
+"""The documentation lists every quirk of Docker, and some check exempts each of them."""
 
 from __future__ import annotations
 
@@ -8,12 +8,24 @@ from pathlib import Path
 from simswarm.runner.state.quirks import Quirk
 
 ROOT = Path(__file__).parents[2]
+PAGE = ROOT / "docs" / "explanation" / "surprising-behavior.md"
 
 
-def test_the_table_equals_the_enum():
-    page = (ROOT / "docs" / "explanation" / "surprising-behavior.md").read_text()
-    rows = re.findall(r"^\| (.+) \| (.+) \| (.+) \|$", page, re.MULTILINE)[2:]
-    assert rows == [(quirk.label, quirk.effect, quirk.source) for quirk in Quirk]
+def test_the_page_has_the_effect_and_the_source_of_every_quirk():
+    text = re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", PAGE.read_text()).replace("\n  ", " ")
+    items = re.findall(r"^- \*\*(.+?)\*\*: (.+) Source: (.+)\.$", text, re.MULTILINE)
+    quirks = {quirk.label: quirk for quirk in Quirk}
+    assert sorted(label for label, _, _ in items) == sorted(quirks)
+    for label, description, source in items:
+        assert description.startswith(quirks[label].effect)
+        assert source == quirks[label].source
+
+
+def test_every_scenario_that_the_page_names_exists():
+    links = re.findall(r"\[`([^`]+)`\]\(([^)]+\.yaml)\)", PAGE.read_text())
+    assert links
+    for name, path in links:
+        assert f"name: {name}" in (PAGE.parent / path).read_text().splitlines()
 
 
 def test_every_quirk_is_used_by_a_check():
