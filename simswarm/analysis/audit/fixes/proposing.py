@@ -234,7 +234,10 @@ def _guard_against_restart(
             description = f"{proposal.description}, together with order: stop-first"
             keys = {**proposal.keys, **STOP_FIRST}
             proposal = replace(proposal, description=description, keys=keys)
-    return Proposal(f"{IF_SERVER}: {proposal.description}") if may_run_again else proposal
+    if not may_run_again:
+        return proposal
+    suggestion = Suggestion(IF_SERVER, proposal.keys) if proposal.keys else None
+    return Proposal(f"{IF_SERVER}; then: {proposal.description}", suggestion=suggestion)
 
 
 def _withhold_if_input_is_missing(setup: Setup, profile: Profile, proposal: Proposal) -> Proposal:

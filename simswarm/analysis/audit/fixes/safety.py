@@ -10,7 +10,7 @@ from simswarm.swarm.model.specs import Resources
 UNSAFE = "this restarts the task, so first make sure that it keeps its data"
 IF_STATELESS = "if it keeps no state in its container (applications.SERVICE.state: none)"
 AFTER_PIN = "but only together with the pin, because it restarts the task"
-IF_SERVER = "unless it is a one-off command, which any change would run again (audit.one_shot)"
+IF_SERVER = "make sure that it isn't a one-off command, which any change would run again"
 IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
 
 

@@ -86,7 +86,8 @@ def list_details(report: Report, entries: Sequence[Entry], *, is_verbose: bool) 
     yield from _list_fixes(report, entries)
     yield from _join("trade-off", (text for one in entries if one.fix for text in one.fix.tradeoff))
     yield from _list_suggestions(entries)
-    if first.needs_server:
+    profiles = (report.profiles.get(entry.finding.service or "") for entry in entries)
+    if any(profile is not None and profile.may_run_once for profile in profiles):
         yield Detail("to decide", HOW_TO_DECLARE)
 
 
@@ -142,7 +143,7 @@ def _list_suggestions(entries: Sequence[Entry]) -> Iterator[Detail]:
             text = f"for {entry.finding.service}, {suggestion.prerequisite}"
             yaml = tuple(_format_yaml(nest_keys(suggestion.keys)))
             text += ", and then set these keys" if yaml else ""
-            yield Detail("fix", f"{text} (the audit can't test this){':' if yaml else ''}", yaml)
+            yield Detail("fix", f"{text} (not tested){':' if yaml else ''}", yaml)
             yield from _join("trade-off", suggestion.tradeoff)
             yield from _join("caution", [suggestion.caveat])
 
