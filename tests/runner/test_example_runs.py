@@ -1,16 +1,18 @@
-"""The example files of the format, and those of the page on networks, meet their expectations."""
+"""The example files of the format pass, and the examples of the page on networks are true."""
 
 from __future__ import annotations
 
-import re
+import math
 
 import pytest
 
 import simswarm
+from tests.console_examples import check_example, find_examples
 from tests.scenario.places import EXAMPLES, ROOT
+from tools.pictures import write_examples
 
 FILES = sorted(EXAMPLES.glob("*.yaml"))
-PAGE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/how-to/networks.md").read_text(), re.DOTALL)
+PAGE = ROOT / "docs/how-to/networks.md"
 
 
 @pytest.mark.slow
@@ -21,12 +23,14 @@ def test_an_example_file_passes(path):
 
 
 @pytest.mark.slow
-def test_the_examples_of_the_page_on_networks_end_as_it_says():
-    requests, topology = map(simswarm.run, PAGE)
-    assert (requests.verdict, topology.verdict) == ("fail", "pass")
-    assert "db is down" in {
-        record.get("cause") for record in requests.trace.records("traffic.state")
-    }
+def test_the_page_on_networks_quotes_what_its_examples_print(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
+    write_examples(PAGE, tmp_path)
+    examples = find_examples(PAGE.read_text())
+    assert examples
+    for example in examples:
+        check_example(example)
 
 
 @pytest.mark.parametrize(

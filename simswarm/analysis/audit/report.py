@@ -172,7 +172,7 @@ class Report:
     def to_json(
         self, folder: Path | None = None, *, fail_on: Severity = "outage", strict: bool = False
     ) -> Json:
-        """Return the report as a dictionary in the format described in `docs/how-to/audit.md`.
+        """Return the report as a dictionary, as described in `docs/reference/audit-checks.md`.
 
         `folder` is the directory of the saved scenarios, or None if they were not saved. `fail_on`
         and `strict` decide the verdict, as in `decide_verdict`.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from typing import get_args
 
@@ -12,10 +13,12 @@ from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.scenario.model.audit import Check
 from tests.analysis.audit.audited import InProcess
+from tests.console_examples import check_example, find_examples
 from tests.scenario.places import ROOT
+from tools.pictures import write_examples
 
 PAGE = (ROOT / "docs/reference/audit-checks.md").read_text()
-SECTIONS = dict(re.findall(r"^## ([^\n]+)\n(.*?)(?=^## |\Z)", PAGE, re.MULTILINE | re.DOTALL))
+SECTIONS = dict(re.findall(r"^## ([a-z-]+)\n(.*?)(?=^## |\Z)", PAGE, re.MULTILINE | re.DOTALL))
 
 
 @pytest.fixture(scope="module")
@@ -48,3 +51,14 @@ def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
         against = read_audit_input([tmp_path / "old.yml"], InputOptions(), [tmp_path / "stack.yml"])
     report = Auditor(InProcess()).audit(audit_input, against)
     assert check in {finding.check for finding in report.findings}
+
+
+@pytest.mark.slow
+def test_the_guide_quotes_what_the_audit_prints(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
+    guide = ROOT / "docs/how-to/audit.md"
+    write_examples(guide, tmp_path)
+    assumed_cluster, described_cluster = find_examples(guide.read_text())
+    check_example(assumed_cluster)
+    check_example(described_cluster)
