@@ -19,7 +19,14 @@ DOCS = ROOT / "docs"
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", ["README.md", "docs/tutorial.md", "docs/how-to/deploy.md", "docs/how-to/playground.md"]
+    "name",
+    [
+        "README.md",
+        "docs/tutorial.md",
+        "docs/how-to/deploy.md",
+        "docs/how-to/playground.md",
+        "docs/how-to/teaching.md",
+    ],
 )
 def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -58,12 +65,21 @@ def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch
 
 def test_each_of_the_eight_questions_has_its_own_lesson():
     page = (DOCS / "how-to" / "teaching.md").read_text()
-    questions = re.findall(r"^### \d\. .*?^\$ simswarm demo (\S+)", page, re.MULTILINE | re.DOTALL)
+    questions = re.findall(r"^\| .*\? \| `\S+` \| `(\S+)` \|$", page, re.MULTILINE)
     lessons = {
         load_scenario(path).name for path in get_shipped_directory().glob("teaching/[0-9]*.yaml")
     }
     assert len(set(questions)) == 8
     assert set(questions) <= lessons
+
+
+@pytest.mark.slow
+def test_the_exercise_of_the_teaching_guide_can_be_solved(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(DOCS / "how-to" / "teaching.md", tmp_path)
+    answer = tmp_path / "alice.yml"
+    answer.write_text(answer.read_text().replace("rollback}", "rollback, order: start-first}"))
+    assert run(["run", "exercise.yaml", "--set", "stack=./alice.yml"]) == 0
 
 
 def test_the_index_links_to_every_page():

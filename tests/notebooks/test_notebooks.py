@@ -1,16 +1,12 @@
-"""The notebooks run and are stored with their outputs, and the teaching page's commands work."""
+"""The notebooks run and are stored with their outputs."""
 
 from __future__ import annotations
 
-import io
 import json
 import re
-import shlex
 from pathlib import Path
 
 import pytest
-
-from simswarm.cli.app import run
 
 NOTEBOOKS = sorted((Path(__file__).resolve().parents[2] / "notebooks").glob("*.py"))
 
@@ -81,17 +77,3 @@ def test_a_notebook_runs_to_its_end(path):
     notebook = execute(path)
     outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
     assert any("<iframe" in output.get("data", {}).get("text/html", "") for output in outputs)
-
-
-@pytest.mark.slow
-def test_the_commands_on_the_teaching_page_print_the_quoted_output(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sys.stdin", io.StringIO())
-    lesson = (NOTEBOOKS[0].parents[1] / "docs/how-to/teaching.md").read_text()
-    commands = re.findall(r"^\$ simswarm (.*)\n((?:[^$`].*\n)*)", lesson, re.MULTILINE)
-    assert len(commands) >= 6
-    for command, expected in commands:
-        assert run(shlex.split(command)) == ("FAIL" in expected), command
-        printed = "".join(capsys.readouterr())
-        for part in re.split("[…\n]", expected):
-            assert part.strip() in printed, command

@@ -85,5 +85,6 @@ def test_the_example_of_the_documentation_can_be_completed(tmp_path: Path) -> No
 
 
 def test_the_teaching_page_names_every_lesson_in_order() -> None:
-    named = re.findall(r"--lesson ([a-z-]+)", (DOCS / "teaching.md").read_text())
-    assert [name for name in named if name != "list"] == [lesson.name for lesson in LESSONS]
+    names = [lesson.name for lesson in LESSONS]
+    quoted = re.findall(r"`([a-z-]+)`", (DOCS / "teaching.md").read_text())
+    assert [word for word in dict.fromkeys(quoted) if word in names] == names
