@@ -46,6 +46,7 @@ SIDEBAR = {
         "docs/how-to/pages",
     ],
     "Operators": [
+        "docs/how-to/replay",
         "docs/how-to/audit",
         "docs/how-to/deploy",
         "docs/how-to/networks",
