@@ -3,7 +3,7 @@
     lab ──> {"given": "Timeout", "now": 250, "name": "election"}
         <── [{"send": "m2", "data": "aGk="}, {"timer": "election", "after": 300}]
 
-Bytes are written in base64. `docs/how-to/lab-programs.md` describes all fields. A reply comes from
+Bytes are written in base64. `docs/reference/lab.md` describes all fields. A reply comes from
 untrusted code, so every field is checked for its type and range.
 """
 

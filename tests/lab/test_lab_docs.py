@@ -1,39 +1,48 @@
-"""The code in docs/how-to/lab.md runs in order, and shows the adapter that is really used."""
+"""The examples of the lab's guide run, and its reference names the whole interface."""
 
 from __future__ import annotations
 
-import inspect
-import re
+import runpy
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from simswarm import lab
-from simswarm.lab.students.glue import RaftAdapter
+from tests.console_examples import find_examples
+from tools.pictures import ROOT, write_examples
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/how-to/lab.md").read_text()
+GUIDE = ROOT / "docs/how-to/lab.md"
+
+
+def run_module(*words: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True)
 
 
 @pytest.mark.slow
-def test_the_tutorial_runs(capsys, monkeypatch):
-    monkeypatch.setattr("simswarm.lab.finding.get_current_hash_seed", lambda: 0)
-    names: dict[str, object] = {}
-    blocks = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-    assert len(blocks) >= 5
-    for block in blocks:
-        exec(compile(block, "docs/how-to/lab.md", "exec"), names)
-    printed = capsys.readouterr().out
-    assert printed.startswith("Hasty: violated: ")
-    assert "as a test" in printed
-    assert "outcome = lab.run_plan(Hasty, plan, hash_seed=0)" in printed
+def test_the_first_node_has_the_quoted_bug_and_the_described_fix_works(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(GUIDE, tmp_path)
+    example = find_examples(GUIDE.read_text())[0]
+    hunt = run_module(*example.command.split())
+    assert hunt.returncode == 1
+    for line in example.output.splitlines():
+        assert line.removesuffix("…") in hunt.stdout
+    assert "outcome = lab.run_plan(Node, plan, hash_seed=" in hunt.stdout
+    node = Path("node.py")
+    node.write_text(node.read_text().replace("(id, output)", "(id, output, durable=True)"))
+    assert "2 passed" in run_module("pytest", "-q", ".simswarm/lab", "test_node.py").stdout
 
 
-def test_the_adapter_on_the_page_is_the_one_that_is_used():
-    (shown,) = re.findall(r"^```python glue\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-    assert shown.strip() == inspect.getsource(RaftAdapter).strip()
+@pytest.mark.slow
+def test_the_exercise_finds_a_bug(tmp_path, capsys):
+    write_examples(GUIDE, tmp_path)
+    runpy.run_path(str(tmp_path / "practice.py"))
+    assert ": violated: " in capsys.readouterr().out
 
 
-def test_the_page_names_everything_that_a_node_meets():
+def test_the_reference_names_every_input_and_effect():
+    page = (ROOT / "docs/reference/lab.md").read_text()
     for kind in (*lab.Input.__args__, *lab.Effect.__args__):
-        assert f"`{kind.__name__}(" in PAGE
-    assert "hunting.md#faults-as-events" in PAGE
+        assert f"`{kind.__name__}(" in page

@@ -33,7 +33,8 @@ from simswarm.swarm.base.errors import InvalidSpec
 from tools.benchmarks import lab_raft
 from tools.benchmarks.lab_mistakes import SOURCE, source_with
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/how-to/lab-programs.md").read_text()
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+PAGES = (DOCS / "how-to/lab.md").read_text() + (DOCS / "reference/lab.md").read_text()
 ONE = lab.Plan(members=1, fault_phase=100)
 SERVICE = """
 from simswarm import lab
@@ -55,7 +56,7 @@ FORGETFUL = SERVICE.replace("in setup.log", "in ()")
 
 
 def block(language):
-    return re.search(rf"^```{language}\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)[1]
+    return re.search(rf"^```{language}\n(.*?)^```", PAGES, re.MULTILINE | re.DOTALL)[1]
 
 
 # ── programs ─────────────────────────────────────────────────────────────────────────────────

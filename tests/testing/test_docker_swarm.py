@@ -15,7 +15,7 @@ import pytest
 import simswarm
 from simswarm.testing import DockerSwarm, SimulationControlError
 
-PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "test-your-tool.md"
+PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "serve.md"
 MUST_FAIL = """
 from simswarm.serve.node_control import NodeControl
 from simswarm.swarm.raft.raft import Raft

@@ -247,9 +247,9 @@ def test_the_how_to_finds_a_lost_write_in_pysyncobj(tmp_path):
         command = [sys.executable, "-m", *words]
         return subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
 
-    page = (ROOT / "docs/how-to/lab-libraries.md").read_text()
-    adapter = "\n\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
-    assert adapter == (ROOT / "tools/foreign/pysyncobj_member.py").read_text()
+    _, page = (ROOT / "docs/how-to/lab.md").read_text().split("## Test an unmodified library")
+    [adapter] = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    assert (ROOT / "tools/foreign/pysyncobj_member.py").read_text().startswith(adapter)
     assert adapter.count("\n") <= 40
     (tmp_path / "member.py").write_text(adapter)
     command, *quoted = re.search(r"```console\n\$ (.*?)```", page, re.DOTALL)[1].splitlines()
