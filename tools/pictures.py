@@ -97,6 +97,8 @@ def main() -> None:
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
         table = simswarm.sweep("outage.yaml", seeds=10, grid={"cluster.managers": [3, 5, 7]})
         save(render(table.plot("converged").figure), "convergence.png")
+        by_managers = table.plot("leader_elected", by="cluster.managers")
+        save(render(by_managers.figure), "election-by-managers.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
             print(
