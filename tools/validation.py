@@ -269,7 +269,7 @@ def page(evaluations: Sequence[Evaluation], seeds: range, origin: str) -> Iterat
         f"own swarm, with Engine {' and '.join(versions)}. This page lists all {attempts} real "
         f"runs, which ran one at a time on a machine with {os.cpu_count()} CPUs. "
         "All containers ran stub images. "
-        "[Validate a scenario](../docs/how-to/validate.md) has the rules and the tolerances."
+        "[The reference](../docs/reference/live.md#validation) has the rules and the tolerances."
     )
     yield from ("", f"{origin}.", "")
     yield from (

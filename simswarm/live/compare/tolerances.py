@@ -2,7 +2,7 @@
 
 Machine load delays events but hardly ever speeds them up, so the upper margin is larger than the
 lower one. Each bound is also widened by a fraction of its value, because a long duration is a chain
-of steps that are each delayed. `docs/how-to/validate.md` explains the numbers.
+of steps that are each delayed. `docs/reference/live.md` lists the numbers.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ class Validation:
         return sorted({image for run in self.runs for image in run.stub_images})
 
     def to_json(self) -> Json:
-        """Return the result as `docs/how-to/validate.md` describes it."""
+        """Return the result that `validate --format json` prints."""
         scored = compute_scores(self.expectations, self.samples, self.runs)
         return {
             "scenario": self.scenario.name,
