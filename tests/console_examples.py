@@ -38,8 +38,8 @@ def find_examples(page: str) -> list[Example]:
     ]
 
 
-def check_example(example: Example) -> None:
-    """Run a command in the current directory, and assert its output and exit code."""
+def check_example(example: Example) -> str:
+    """Run a command here, assert its output and exit code, and return the output."""
     command_line, _, input_file = example.command.partition(" < ")
     program, *arguments = shlex.split(command_line)
     if program == "simswarm":
@@ -49,12 +49,19 @@ def check_example(example: Example) -> None:
             code = run(arguments)
         output = terminal.getvalue()
     else:
-        command = [sys.executable, "-m", program, *arguments]
+        module = [] if program == "python" else ["-m", program]
+        command = [sys.executable, *module, *arguments]
         process = subprocess.run(command, capture_output=True, text=True, check=False)
         code, output = process.returncode, process.stdout
+    check_output(example, output)
+    assert code == (1 if FAILURE.search(example.output) else 0), example.command
+    return output
+
+
+def check_output(example: Example, output: str) -> None:
+    """Assert that an example quotes this output."""
     pattern = "".join(
         r"(?:.*\n)*" if line == "…" else re.escape(line).replace("…", ".*") + r"\n"
         for line in example.output.splitlines()
     )
     assert re.fullmatch(pattern, output), output
-    assert code == (1 if FAILURE.search(example.output) else 0), example.command

@@ -1,19 +1,23 @@
-"""The README's example of a live run prints what the README quotes."""
+"""A live run prints what the README and the guide to live runs quote."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.console_examples import check_example, find_examples
+from tests.console_examples import check_example, check_output, find_examples
 from tools.pictures import ROOT, write_examples
 
 
 @pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("machine")
-def test_the_live_example_prints_what_the_readme_quotes(tmp_path, monkeypatch):
+def test_the_live_example_prints_what_the_readme_and_the_guide_quote(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    readme = ROOT / "README.md"
-    write_examples(readme, tmp_path)
+    readme, guide = ROOT / "README.md", ROOT / "docs/how-to/live.md"
+    write_examples(guide, tmp_path)
+    scenario = (tmp_path / "outage.yaml").read_text()
+    assert scenario in readme.read_text()
     (example,) = (example for example in find_examples(readme.read_text()) if example.needs_docker)
-    check_example(example)
+    (guide_example,) = find_examples(guide.read_text())
+    assert guide_example.command == example.command
+    check_output(guide_example, check_example(example))

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import math
 import re
+import shlex
 
 import pytest
+import yaml
+from typer.core import TyperGroup
+from typer.main import get_command
 
-from simswarm.cli.app import run
+from simswarm.cli.app import app, run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory
 from tests.console_examples import check_example, find_examples
@@ -52,6 +56,38 @@ def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
     run_example, explain_example = find_examples(page.read_text())
     check_example(run_example)
     check_example(explain_example)
+
+
+@pytest.mark.slow
+def test_the_guide_to_sweeps_prints_what_it_quotes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
+    page = DOCS / "how-to/sweep.md"
+    write_examples(page, tmp_path)
+    examples = find_examples(page.read_text())
+    assert len(examples) == page.read_text().count("\n$ ") > 0
+    for example in examples:
+        check_example(example)
+    assert (tmp_path / "loss.pdf").read_bytes().startswith(b"%PDF")
+    grids = re.findall(r"`--grid (\S+)=(\S+)`", page.read_text())
+    assert grids
+    for path, values in grids:
+        for value in values.split(","):
+            load_scenario("outage.yaml", {path: yaml.safe_load(value)})
+
+
+@pytest.mark.parametrize("name", ["live.md", "validate.md"])
+def test_the_commands_that_need_docker_have_valid_command_lines(name):
+    """Only parse the commands; `tests/live` runs each kind of them with a smaller scenario."""
+    page = (DOCS / "how-to" / name).read_text()
+    code = "".join(page.split("```")[1::2])
+    lines = re.findall(r'^(?:\$ |eval "\$\()?simswarm ([^)\n]+)', code, re.MULTILINE)
+    assert lines
+    for line in lines:
+        command, arguments = get_command(app), shlex.split(line)
+        while isinstance(command, TyperGroup):
+            command = command.get_command(None, arguments.pop(0))
+        command.make_context("simswarm", arguments)
 
 
 def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch):
