@@ -38,10 +38,17 @@ def find_examples(page: str) -> list[Example]:
     ]
 
 
+def expand_wildcard(word: str) -> list[str]:
+    """Return the files that a word with `*` matches, or else the word itself, as a shell does."""
+    files = sorted(map(str, Path().glob(word))) if "*" in word else []
+    return files or [word]
+
+
 def check_example(example: Example) -> str:
     """Run a command here, assert its output and exit code, and return the output."""
     command_line, _, input_file = example.command.partition(" < ")
-    program, *arguments = shlex.split(command_line)
+    program, *words = shlex.split(command_line)
+    arguments = [argument for word in words for argument in expand_wildcard(word)]
     if program == "simswarm":
         terminal = io.StringIO()
         stdin = io.StringIO(Path(input_file).read_text() if input_file else "")

@@ -294,7 +294,7 @@ def test_a_fresh_process_with_another_hash_seed_gives_the_same_run():
 
 def test_the_file_in_the_docs_shows_what_it_says():
     page = Path(simswarm.__file__).parents[1] / "docs/how-to/hunting.md"
-    text = page.read_text().split("```yaml\n")[1].split("```")[0]
+    text = page.read_text().split("# r02.yaml\n")[1].split("```")[0]
     run = simswarm.run(text)
     assert run.outcome.invariant == read(text).violated
     assert run.verdict == "fail"

@@ -28,6 +28,7 @@ DOCS = ROOT / "docs"
         "README.md",
         "docs/tutorial.md",
         "docs/how-to/replay.md",
+        "docs/how-to/testing.md",
         "docs/how-to/deploy.md",
         "docs/how-to/playground.md",
         "docs/how-to/teaching.md",

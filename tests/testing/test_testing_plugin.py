@@ -221,6 +221,7 @@ def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house):
     path, again, look = house.three("test_web")
     assert "crash: leader" in (house.folder / path).read_text()
     assert shell(house.folder, f"simswarm run {path}").returncode == 0  # the assertion is pytest's
+    assert "the replay shows only the run" in house.section("test_web")
     repeated = shell(house.folder, again)
     assert repeated.returncode == 1
     assert "nobody leads" in repeated.stdout
