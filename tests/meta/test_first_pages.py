@@ -120,10 +120,14 @@ def test_the_exercise_of_the_teaching_guide_can_be_solved(tmp_path, monkeypatch)
     assert run(["run", "exercise.yaml", "--set", "stack=./alice.yml"]) == 0
 
 
-def test_the_index_links_to_every_page():
-    linked = re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text())
-    pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
-    assert pages - set(linked) == {"README.md"}
+def test_the_index_or_the_api_overview_links_to_every_page():
+    linked = {
+        (index.parent / target).resolve()
+        for index in (DOCS / "README.md", DOCS / "reference/api.md")
+        for target in re.findall(r"\]\(([^)#]+)", index.read_text())
+        if index.name == "README.md" or target.startswith("api/")
+    }
+    assert set(DOCS.rglob("*.md")) - linked == {DOCS / "README.md"}
 
 
 @pytest.mark.slow
