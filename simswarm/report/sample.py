@@ -81,12 +81,12 @@ class Sample(Value, frozen=True):
             return None
         return _select_nearest_rank(self.reached + self.waited, share)
 
-    def format_quantile(self, share: float, digits: int = 2) -> str:
+    def format_quantile(self, share: float) -> str:
         """Format a quantile as `12.34`, as `> 55 s` if censored, or as `-` if there are no runs."""
         if (bound := self.quantile_bound(share)) is not None:
             return format_bound(bound)
         value = self.quantile(share)
-        return "-" if value is None else f"{value:.{digits}f}"
+        return "-" if value is None else f"{value:.2f}"
 
     def quantile_columns(self, percents: Iterable[int]) -> dict[str, float | None]:
         """Return table columns for the given percentiles, by column name.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
+from typing import get_args
 
 import pytest
 from hypothesis import given, settings
@@ -16,10 +17,10 @@ from simswarm.hunt import determinism
 from simswarm.hunt.planfile import Finding, check, read, write
 from simswarm.hunt.raft.draw import PROFILES, generate_plan
 from simswarm.hunt.raft.plan import (
-    FAULTS,
     BadClock,
     Crash,
     CrashOnEvent,
+    Fault,
     Isolate,
     Late,
     Link,
@@ -115,7 +116,7 @@ def test_every_kind_of_fault_is_written_as_an_event():
         assert "faults:" not in text
         assert read(text).plan.faults == tuple(map(canonical, plan.faults))
         kinds.update(map(type, plan.faults))
-    assert kinds == set(FAULTS)
+    assert kinds == set(get_args(Fault))
 
 
 def documented_events() -> list[str]:

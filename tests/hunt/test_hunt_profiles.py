@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from typing import get_args
 
 import pytest
 
@@ -10,13 +11,13 @@ from simswarm.hunt.raft.draw import PROFILES, generate_plan
 from simswarm.hunt.raft.fault_generators import KINDS
 from simswarm.hunt.raft.plan import (
     ANY,
-    FAULTS,
     LEADER,
     BadClock,
     Change,
     Corrupt,
     Crash,
     CrashOnEvent,
+    Fault,
     Plan,
     Replay,
     targets,
@@ -79,7 +80,7 @@ def test_the_default_profile_reaches_everything_by_itself():
 
 def test_every_fault_class_is_drawn_by_some_kind():
     drawn = {type(fault) for seed in range(150) for fault in generate_plan(seed, "swarm").faults}
-    assert drawn == set(FAULTS)
+    assert drawn == set(get_args(Fault))
     assert {kind for profile in PROFILES.values() for kind in profile.kinds} == set(KINDS)
 
 

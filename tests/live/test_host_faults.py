@@ -20,6 +20,7 @@ import pytest
 from simswarm.cli.app import run as simswarm
 from simswarm.live.runner import add_host_fault_to_errors
 from simswarm.live.supervisor.following import LONGEST_SILENCE, ObservationLostError, TraceFollower
+from simswarm.live.supervisor.processes import find_watchdog_processes
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.watchdog import LOG_FILE
 from simswarm.runner.bootstrap import FormationFailed
@@ -238,6 +239,7 @@ def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
     try:
         assert simswarm([*up, "--format", "json"]) == 0
         nodes = json.loads(capsys.readouterr().out)["nodes"]
+        label = state.load().label
         os.kill(nodes["w2"]["pid"], signal.SIGTERM)  # as a user who stops it
         os.kill(nodes["w1"]["pid"], signal.SIGKILL)
         log = state.path / LOG_FILE
@@ -252,7 +254,7 @@ def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
         ]
     finally:
         assert simswarm(["live", "down"]) == 0
-    assert state.find_watchdog_pids() == []
+    assert find_watchdog_processes(label) == []
     assert state.processes() == {}
 
 

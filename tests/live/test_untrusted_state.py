@@ -20,6 +20,7 @@ from simswarm.cli.app import run as simswarm
 from simswarm.live.hosts.choice import find_machines
 from simswarm.live.hosts.plan import HostPlan
 from simswarm.live.supervisor import takedown
+from simswarm.live.supervisor.processes import find_watchdog_processes
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running
 from simswarm.swarm.base.values import replace
@@ -185,7 +186,7 @@ def test_a_renamed_swarm_is_kept_up_and_taken_down(up: Any, project: Path) -> No
     assert list(state.processes()) == [pid]
     os.kill(pid, signal.SIGKILL)
     wait_until(lambda: "m1: up again" in (state.path / "watchdog.log").read_text())
-    processes = [*state.processes(), *state.find_watchdog_pids()]
+    processes = [*state.processes(), *find_watchdog_processes(state.load().label)]
     try:
         assert simswarm(["live", "down", "--name", "other"]) == 0
         assert [is_running(process) for process in processes] == [False, False]

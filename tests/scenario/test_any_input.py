@@ -19,7 +19,7 @@ from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.text.codes import CODES
+from simswarm.scenario.text.codes import EXPLANATIONS
 from tests.scenario.places import EVERYTHING, EXAMPLES, ROOT
 
 STACK = Document((EXAMPLES / "docker-stack.yml").read_text(), "stack").data
@@ -61,7 +61,7 @@ def judge(text: str) -> None:
     text = text if "\n" in text else text + "\n"
     problems = check(text)
     for problem in problems:
-        assert problem.code in CODES
+        assert problem.code in EXPLANATIONS
         assert problem.line >= 1
         assert problem.column >= 1
         assert problem.message
@@ -92,7 +92,7 @@ def test_any_text_loads_or_is_refused(text):
 def test_any_bytes_load_or_are_refused(tmp_path_factory, content):
     path = tmp_path_factory.mktemp("bytes") / "file.yaml"
     path.write_bytes(content)
-    assert all(problem.code in CODES for problem in check(path))
+    assert all(problem.code in EXPLANATIONS for problem in check(path))
 
 
 @pytest.mark.slow

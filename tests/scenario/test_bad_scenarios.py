@@ -18,7 +18,7 @@ import pytest
 
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
-from simswarm.scenario.text.codes import CODES, explain_code
+from simswarm.scenario.text.codes import EXPLANATIONS, explain_code
 
 FOLDER = Path(__file__).resolve().parents[1] / "data" / "bad-scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
@@ -61,7 +61,7 @@ def test_a_file_with_an_error_does_not_load_and_one_with_warnings_does(path):
     if any(code.startswith("E") for code, _, _ in wanted):
         with pytest.raises(ScenarioErrors) as raised:
             load_scenario(path)
-        assert all(problem.code in CODES for problem in raised.value.problems)
+        assert all(problem.code in EXPLANATIONS for problem in raised.value.problems)
     else:
         assert load_scenario(path).simswarm == 1
 
@@ -85,11 +85,11 @@ def test_every_code_is_covered_and_no_other_is_used():
         for kind in ("expect", "expect-run")
         for code, _, _ in expected(path, kind)
     }
-    assert covered == set(CODES)
+    assert covered == set(EXPLANATIONS)
 
 
 def test_every_code_is_explained():
-    for code in CODES:
+    for code in EXPLANATIONS:
         text = explain_code(code)
         assert text is not None
         assert text.endswith(".")

@@ -303,7 +303,6 @@ Fault = (
     | Rotate
     | Burst
 )
-FAULTS: tuple[type[Fault], ...] = get_args(Fault)
 
 
 def raft_id(name: str) -> int:

@@ -40,7 +40,7 @@ import msgspec
 
 from simswarm.files.userfiles import make_folder, open_for_append, remove_file, write_file
 from simswarm.live.hosts.plan import HostPlan
-from simswarm.live.supervisor.processes import find_node_processes, find_watchdog_processes
+from simswarm.live.supervisor.processes import find_node_processes
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
@@ -317,12 +317,6 @@ class StateFolder:
         if self.known is None and not self.exists:
             return {}
         return find_node_processes((self.known or self.load()).label)
-
-    def find_watchdog_pids(self) -> list[int]:
-        """Return the PIDs of this swarm's running watchdog processes (normally at most one)."""
-        if self.known is None and not self.exists:
-            return []
-        return find_watchdog_processes((self.known or self.load()).label)
 
     def delete(self) -> None:
         """Delete the state directory, unless it now belongs to a different swarm.

@@ -36,7 +36,7 @@ def invalid(code: str, message: str, hint: str = "", **place: Any) -> PydanticCu
     """Create a validation error for the scenario format.
 
     Args:
-        code: One of `codes.CODES`.
+        code: A key of `codes.EXPLANATIONS`.
         message: The description of the error, without a final period.
         hint: A suggestion for fixing the error.
         place: The error's location: `key` for a key of the current mapping, `offset` and `length`

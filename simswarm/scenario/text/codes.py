@@ -163,7 +163,6 @@ for _number, _text in _NOT_YET.items():
     EXPLANATIONS[f"E{_number}"] = f"{_text} The file is valid; `check` accepts it."
     EXPLANATIONS[f"W{_number}"] = f"{_text} `run` refuses the file."
 
-CODES: tuple[str, ...] = tuple(sorted(EXPLANATIONS))
 
 LIVE_EXPLANATIONS: dict[str, str] = {
     "E401": "A live run can't perform this action, because it can't manipulate a real image, disk "

@@ -76,7 +76,7 @@ def needs_label(constraint: str, cluster: Cluster, knowledge: ClusterKnowledge) 
 def assume_unknown_settings(scenario: Scenario, knowledge: ClusterKnowledge) -> Scenario:
     """Return the scenario with the settings that its stacks need, listed in `Scenario.assumed`."""
     if knowledge is ClusterKnowledge.FULL:
-        return complete_cluster(scenario, is_cluster_known=True)
+        return complete_cluster(scenario)
     services = scenario.services
     if knowledge is ClusterKnowledge.NONE:
         capacity = choose_capacity(services, scenario.cluster)

@@ -11,11 +11,7 @@ from collections.abc import Collection
 
 from simswarm.runner.results.result import Json
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.loading.assume import (
-    apply_assumed_settings,
-    scale_cluster_to_fit_stacks,
-    without_assumed_settings,
-)
+from simswarm.scenario.loading.assume import apply_assumed_settings, without_assumed_settings
 from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.loading.node_traits import rewrite_machine_constraint
 from simswarm.scenario.model import Scenario
@@ -54,19 +50,16 @@ def adapt_constraint(text: str, *, is_cluster_known: bool) -> str:
     return rewrite_machine_constraint(text)
 
 
-def complete_cluster(scenario: Scenario, *, is_cluster_known: bool) -> Scenario:
+def complete_cluster(scenario: Scenario) -> Scenario:
     """Return the scenario with the additional cluster settings that its stacks need to run.
 
     Each added setting is recorded in `Scenario.assumed`.
 
     A known cluster keeps its size, and gets no labels but those of `adapt_constraint`.
     """
-    if not is_cluster_known:
-        scenario = scale_cluster_to_fit_stacks(scenario)
     settings = [
         setting
         for setting in find_missing_settings(scenario)
-        if not (is_cluster_known and setting.key.startswith("cluster.nodes."))
-        or _ID_OR_ADDRESS.search(setting.key)
+        if not setting.key.startswith("cluster.nodes.") or _ID_OR_ADDRESS.search(setting.key)
     ]
     return apply_assumed_settings(scenario, settings)
