@@ -12,11 +12,9 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from simswarm.cli.exits import (
-    FAILED,
     INTERRUPTED,
     LIVE,
-    OK,
-    UNDECIDED,
+    VERDICTS,
     InvalidUsage,
     handle_errors,
     interrupt_on_sigterm,
@@ -63,7 +61,6 @@ if TYPE_CHECKING:
     from simswarm.analysis.audit.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
-_EXIT_CODES = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
 AUDITS = Path(".simswarm/audit")
 STACKS = Annotated[
     list[str] | None,
@@ -245,7 +242,7 @@ def audit(
         open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
     ):
         report = _run_audit(audit_input, old, threshold, outputs, pool, start_time)
-    raise typer.Exit(_EXIT_CODES[report.decide_verdict(fail_on=fail_on, strict=strict)])
+    raise typer.Exit(VERDICTS[report.decide_verdict(fail_on=fail_on, strict=strict)])
 
 
 def _run_audit(

@@ -28,7 +28,9 @@ from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, handle_errors, prin
 from simswarm.cli.help import Command
 from simswarm.cli.run import (
     FILE,
+    OUT,
     SET,
+    TRACE,
     build_overrides,
     build_rerun_arguments,
     check_run_outputs,
@@ -575,13 +577,6 @@ UNTIL = Annotated[
     str | None, typer.Option(metavar="TIME", help="End the run at this time, such as 90s.")
 ]
 
-OUT = Annotated[
-    Path | None, typer.Option(metavar="DIR", help="Save the run bundle in this directory.")
-]
-
-TRACE = Annotated[
-    Path | None, typer.Option(metavar="FILE", help="Write the trace to this file, as NDJSON.")
-]
 
 KEEP = Annotated[bool, typer.Option("--keep", help="Leave the swarm running after the run.")]
 

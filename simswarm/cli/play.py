@@ -21,7 +21,7 @@ from simswarm.cli.exits import (
     handle_errors,
     refuse_options,
 )
-from simswarm.cli.serve import SEED
+from simswarm.cli.run import SEED
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_status, put, state, warn
 from simswarm.cli.strategy import STRATEGY

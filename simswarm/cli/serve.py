@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.run import SET, parse_set_options
+from simswarm.cli.run import SEED, SET, parse_set_options
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_json, print_status, put, state
 from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides
@@ -67,10 +67,6 @@ NO_SWARM = Annotated[
     bool, typer.Option("--no-swarm", help="Start the nodes without forming a swarm.")
 ]
 
-SEED = Annotated[
-    int | None,
-    typer.Option(min=0, metavar="N", help="Use this random seed instead of the scenario's seed."),
-]
 
 TLS_CERT = Annotated[
     Path | None, typer.Option(metavar="FILE", help="The server's TLS certificate for --tcp.")

@@ -14,6 +14,7 @@ from simswarm.cli.bundles import open_bundle, translate_bundle_errors
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.outputs import save_run
 from simswarm.cli.run import (
+    SEED,
     SET,
     build_rerun_arguments,
     parse_duration_option,
@@ -61,11 +62,6 @@ BETWEEN = Annotated[
     typer.Option(
         metavar="START..END", help="With --raft, show only this time window, such as 20s..32s."
     ),
-]
-
-SEED = Annotated[
-    int | None,
-    typer.Option(min=0, metavar="N", help="Use this random seed instead of the scenario's seed."),
 ]
 
 

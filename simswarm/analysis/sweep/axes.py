@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.runner.expectations.counts import must_stay_in_bounds
+from simswarm.runner.results.result import seconds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario, expect
-from simswarm.swarm.base.time import Duration
 
 _COUNTS = {
     "leader_changes": "changes of leader",
@@ -71,7 +71,7 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
             return Axis(f"tasks in '{measure}' at the worst moment")
         case expect.DeadlineExpectation() | expect.Eventually():
             title = f"seconds until '{measure}' holds"
-            return Axis(title, _to_seconds(check.within), "s", f"{measure} (seconds)")
+            return Axis(title, seconds(check.within), "s", f"{measure} (seconds)")
         case _:
             return Axis(measure)
 
@@ -84,7 +84,7 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
     """
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
-        return Axis(f"p{percent} of latencies in seconds", _to_seconds(limit), "s")
+        return Axis(f"p{percent} of latencies in seconds", seconds(limit), "s")
     if isinstance(check.failed_requests, Portion):
         return Axis("failed requests in %", check.failed_requests.millionths / 1e4, "%")
     if check.failed_requests is not None:
@@ -95,8 +95,4 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
         return Axis("lowest share of running tasks in %", check.min.millionths / 1e4, "%")
     if check.min is not None:
         return Axis("lowest number of running tasks", check.min)
-    return Axis("longest downtime in seconds", _to_seconds(check.max_downtime), "s")
-
-
-def _to_seconds(duration: Duration | None) -> float | None:
-    return None if duration is None else duration / 1e9
+    return Axis("longest downtime in seconds", seconds(check.max_downtime), "s")

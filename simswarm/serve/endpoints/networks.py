@@ -16,6 +16,7 @@ from starlette.responses import Response
 from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.api.ipam import check_ipam
 from simswarm.docker.api.object_json import Json
+from simswarm.docker.client.commands.network import ON_A_WORKER
 from simswarm.docker.client.dates import parse_timestamp
 from simswarm.docker.client.filters import NETWORKS, FilterPredicate, apply_filters
 from simswarm.docker.client.new_networks import check_network
@@ -38,16 +39,9 @@ from simswarm.swarm.model.networks import (
     has_overlap,
     parse_subnet,
 )
+from simswarm.swarm.node.refusals import NO_SWARM_TEXT
 from simswarm.swarm.wire.control import CreateNetwork, NetworkResult, Removed, RemoveNetwork
 
-_ON_WORKER_MESSAGE = (
-    "Cannot create a multi-host network from a worker node. "
-    "Please create the network from a manager node."
-)
-_NOT_MANAGER_MESSAGE = (
-    'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '
-    "this node to swarm and try again."
-)
 _LOCAL_POOLS = (
     *(f"172.{number}.0.0/16" for number in range(19, 32)),
     *(f"192.168.{number}.0/20" for number in range(0, 256, 16)),
@@ -135,7 +129,7 @@ async def _create_network(request: ApiRequest) -> Response:
     if request.api.requested < 48:
         body.pop("EnableIPv4", None)
     if request.api.newest >= 42 and driver == OVERLAY and request.node.manager is None:
-        raise ApiError(403, _NOT_MANAGER_MESSAGE)
+        raise ApiError(403, NO_SWARM_TEXT)
     if request.api.newest >= 44:
         check_ipam(body)
     if not body.get("EnableIPv4", True):
@@ -158,7 +152,7 @@ async def _create_network(request: ApiRequest) -> Response:
     elif request.node.manager is not None:
         id = (await request.ask(CreateNetwork(spec), NetworkResult)).network.id
     elif request.node.agent is not None:
-        raise ApiError(403, _ON_WORKER_MESSAGE)
+        raise ApiError(403, ON_A_WORKER)
     else:
         raise ApiError(500, request.node.lifecycle.refusal)
     return json_response({"Id": id, "Warning": ""}, 201)

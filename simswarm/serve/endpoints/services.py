@@ -20,6 +20,7 @@ from simswarm.docker.api.service_specs import (
     with_defaults,
 )
 from simswarm.docker.client.filters import SERVICES, TASKS, FilterPredicate, apply_filters
+from simswarm.docker.client.local_networks import NOT_FOR_SERVICES
 from simswarm.docker.client.pinning import NOT_PINNED
 from simswarm.docker.errors import Refusal, format_rpc_error
 from simswarm.serve.endpoints.network_views import (
@@ -46,10 +47,6 @@ from simswarm.swarm.wire import control
 _RUNTIME: Mapping[str, FilterPredicate] = {"runtime": lambda item, value: value == "container"}
 _SERVICE_FILTERS = {**SERVICES, **_RUNTIME}
 _TASK_FILTERS = {key: TASKS[key] for key in ("id", "name", "label", "desired-state")} | {**_RUNTIME}
-_LOCAL_NETWORK_MESSAGE = (
-    "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
-    "such as those created with the overlay driver."
-)
 
 
 async def find_service(request: SwarmRequest, ref: str) -> Service:
@@ -113,7 +110,7 @@ async def _resolve_network_id(request: SwarmRequest, ref: str) -> str:
         raise ApiError(404, f"could not find the corresponding predefined swarm network: {missing}")
     for network in get_local_networks(request) if isinstance(request, ApiRequest) else ():
         if network["Name"] == ref or network["Id"].startswith(ref):
-            raise ApiError(403, _LOCAL_NETWORK_MESSAGE.format(network["Name"]))
+            raise ApiError(403, NOT_FOR_SERVICES.format(network["Name"]))
     raise ApiError(500, missing)
 
 
