@@ -76,7 +76,7 @@ class Monitor:
             announce: Called for every recorded violation.
             spreads: False if the placement strategy isn't `spread`, so that tasks may be uneven.
         """
-        self._clock, self._announce = clock, announce
+        self._announce = announce
         self._added: list[Invariant] = []
         self.commits = CommitTracker()
         self.commits.on_second_swarm = self._stop_for_second_swarm

@@ -116,11 +116,6 @@ class Prompt:
         return f"{self.node}$ " if self._reader is None else self._reader.label
 
     @property
-    def is_busy(self) -> bool:
-        """True while a command is running."""
-        return self._execution is not None
-
-    @property
     def is_asking(self) -> bool:
         """True if the next line is the response to a program's question, not a command."""
         return isinstance(self._reader, Question)

@@ -70,7 +70,6 @@ class Timeline:
         self.key = key
         self.register = register
         self.initial = initial
-        self.size = len(ranked)
         self.completed = [operation for operation in ranked if operation.end is not None]
         """Operations with a known outcome, sorted by start."""
         self.open = [operation for operation in ranked if operation.end is None]

@@ -78,7 +78,7 @@ class StackFile:
         with_configs: bool,
     ) -> None:
         """Convert a snapshot; `constraint` rewrites a placement constraint for the copy."""
-        self._snapshot, self._constraint, self._with_env = snapshot, constraint, with_env
+        self._constraint, self._with_env = constraint, with_env
         self.notes: list[str] = []
         self.networks = {
             item["Id"]: item

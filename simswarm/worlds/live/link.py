@@ -94,11 +94,6 @@ class Link:
         self._due = 0.0
         self._worker: asyncio.Task[None] | None = None
 
-    @property
-    def waiting(self) -> int:
-        """Number of frames that were not sent yet."""
-        return len(self._queue)
-
     def push(self, frame: bytes) -> None:
         """Queue a frame."""
         if self.channel is Channel.GOSSIP and not draw_datagram_copies(

@@ -182,7 +182,6 @@ class Host:
         self._env = shared.env
         self.config = config
         self.name = name
-        self.zone = zone
         self.port = shared.network.attach(config.address, zone, self)
         self.clock = Clock(clock)
         draws = Draws(entropy.fork(f"disk/{name}"))
