@@ -124,11 +124,37 @@ def write(comparisons: dict[str, Comparison], origin: str, folder: Path) -> None
     data = {}
     for name, found in comparisons.items():
         lines += section(name, found)
-        facts = [row.to_json() for row in found.rows if row.verdict != "equal"]
-        data[name] = found.to_json() | {"facts": facts}
+        data[name] = _comparison_to_json(found)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "fidelity.md").write_text("\n".join(lines))
     (folder / "fidelity.json").write_text(json.dumps(data, indent=0) + "\n")
+
+
+def _comparison_to_json(found: Comparison) -> dict[str, object]:
+    """Return a comparison as JSON, without the facts that are equal."""
+    return {
+        "same": found.same,
+        "sides": list(found.sources),
+        "not_evaluated": sum(row.verdict == "undecided" for row in found.rows),
+        "recorded_runs": found.runs,
+        "seeds": found.seeds,
+        "steps_that_differ": list(found.steps),
+        "differences": len(found.differences),
+        "facts": [_row_to_json(row) for row in found.rows if row.verdict != "equal"],
+    }
+
+
+def _row_to_json(row: Row) -> dict[str, object]:
+    return {
+        "act": row.phase,
+        "subject": row.name.subject,
+        "what": row.name.what,
+        "kind": row.name.kind,
+        "recorded": list(row.recorded),
+        "simulated": row.simulated,
+        "verdict": row.verdict,
+        "why": row.why,
+    }
 
 
 def markdown(comparison: Comparison) -> Iterator[str]:

@@ -33,7 +33,6 @@ from simswarm.live.compare.steps import (
     END_CONTAINER,
     MAX_RESPONSE_DELAY,
     Step,
-    build_fault_step,
     parse_command_steps,
     parse_label_changes,
 )
@@ -41,6 +40,16 @@ from simswarm.live.compare.tolerances import POLL, TIME_PRECISION
 from simswarm.report.knowledge import Periods
 from simswarm.swarm.base.errors import ScenarioError
 
+FAULTS = {
+    "sigkill": "crash",
+    "boot": "boot",
+    "network cut": "cut off",
+    "network healed": "reconnect",
+    "sigstop": "freeze",
+    "sigcont": "resume",
+    "swarm join": "join",
+}
+"""Maps the prefix of a fault's description in a recording to the step's verb."""
 POLLED = frozenset({"task", "node", "service"})
 ATTACHMENT = "attachment"
 """The service of the tasks that connect plain containers to a network."""
@@ -113,7 +122,7 @@ def _steps(records: list[Record]) -> Iterator[Step]:
     tried: dict[str, float] = {}
     for record in records:
         if record["kind"] == "fault":
-            yield build_fault_step(record["t"], record["action"], record["host"])
+            yield _build_fault_step(record["t"], record["action"], record["host"])
         elif record["kind"] == "cmd":
             began = tried.setdefault(record["cmd"], record["t"])
             if not record.get("rc"):
@@ -239,7 +248,7 @@ def _read_networks(records: Sequence[Record]) -> Networks:
                 groups[host] = members
             case "event" if record["action"] == "die" and "task" in record:
                 found.died.setdefault(record["task"], t)
-            case "fault" if build_fault_step(t, record["action"], record["host"]).verb == "crash":
+            case "fault" if _build_fault_step(t, record["action"], record["host"]).verb == "crash":
                 groups.pop(record["host"], None)
                 for by_host in (*found.watched.values(), *found.listed.values()):
                     by_host.get(record["host"], Periods()).set(t, False)
@@ -269,3 +278,10 @@ def _rate(by_second: Counter[int]) -> float:
 
 def _periods(table: dict[str, dict[str, Periods]], subject: str, host: str) -> Periods:
     return table.setdefault(subject, {}).setdefault(host, Periods())
+
+
+def _build_fault_step(t: float, action: str, host: str) -> Step:
+    """Return the step for a recorded fault."""
+    lower = action.lower()
+    verb = next((verb for start, verb in FAULTS.items() if lower.startswith(start)), lower)
+    return Step(t, verb, host, action, on_node=True)

@@ -11,7 +11,8 @@ from simswarm.hunt.raft.draw import PROFILES
 from simswarm.hunt.raft.fault_generators import KINDS
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import play
-from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.hunt.raft.states import PROBES
+from tests.hunt.fault_kinds import FAULT_KINDS
 
 PAGE = Path(__file__).parents[2] / "docs/contributing/hunted-members.md"
 

@@ -23,9 +23,10 @@ from simswarm.hunt.raft.plan import (
     targets,
 )
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, play
-from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.hunt.raft.states import PROBES
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
+from tests.hunt.fault_kinds import FAULT_KINDS
 
 RIGHT = (PASSED, NOT_RECOVERABLE, UNKNOWN)
 SEEDS = 25

@@ -27,8 +27,55 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
 from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec
 from simswarm.swarm.wire import control
-from simswarm.worlds.live.container_settings import HANDLED_BY_NODES, LEFT_OUT, PASSED_TO_ENGINE
+from simswarm.worlds.live.container_settings import LEFT_OUT
 from simswarm.worlds.live.docker import DockerEngine
+
+PASSED_TO_ENGINE = (
+    "container.image",
+    "container.command",
+    "container.args",
+    "container.env",
+    "container.hostname",
+    "container.labels",
+    "container.health",
+    "container.stop_signal",
+    "container.mounts",
+    "container.options.user",
+    "container.options.directory",
+    "container.options.groups",
+    "container.options.init",
+    "container.options.tty",
+    "container.options.open_stdin",
+    "container.options.read_only",
+    "container.options.pids",
+    "container.options.hosts",
+    "container.options.nameservers",
+    "container.options.dns_search",
+    "container.options.dns_options",
+    "container.options.sysctls",
+    "container.options.capabilities_add",
+    "container.options.capabilities_drop",
+    "container.options.ulimits",
+    "container.options.log_options",
+    "log_driver",
+    "limits.nano_cpus",
+    "limits.memory_bytes",
+)
+"""Fields that are passed to the Docker engine when a container is created."""
+
+HANDLED_BY_NODES = (
+    "container.stop_grace",
+    "container.secrets",
+    "container.configs",
+    "networks",
+    "reservations",
+    "limits.generic",
+    "restart",
+    "placement",
+    "force_update",
+    "runtime",
+)
+"""Fields that managers and agents handle, with the same code as in a simulation."""
 
 PLAIN = TaskSpec(ContainerSpec("plain"))
 LISTED = [*PASSED_TO_ENGINE, *HANDLED_BY_NODES, *LEFT_OUT]

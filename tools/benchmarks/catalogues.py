@@ -15,8 +15,9 @@ from dataclasses import dataclass
 
 from simswarm.hunt.mutants import Mutant
 from simswarm.hunt.raft.draw import PROFILES
-from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.hunt.raft.states import PROBES
 from simswarm.hunt.target import ManagersTarget, Target
+from tests.hunt.fault_kinds import FAULT_KINDS
 from tests.hunt.raft_mutants import RAFT_MUTANTS
 from tests.hunt.swarm_mutants import SWARM_MUTANTS
 from tools.fuzz.states import ALL_STATES

@@ -41,29 +41,3 @@ PROBES: tuple[str, ...] = (
     "old message heard again",
 )
 """The Raft events that a large batch of runs must cover."""
-FAULT_KINDS: tuple[str, ...] = (
-    "crash",
-    "wipe",
-    "crash_on_event",
-    "effect",
-    "power_loss",
-    "pause",
-    "slow",
-    "late",
-    "partition",
-    "isolate",
-    "link",
-    "filter",
-    "clog",
-    "reset",
-    "replay",
-    "disk",
-    "corrupt",
-    "clock",
-    "campaign",
-    "transfer",
-    "change",
-    "rotate",
-    "burst",
-)
-"""The kinds of fault that a large batch of runs must inject."""

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Literal
 
 from simswarm.live.compare.facts import (
     ORDERING_SEPARATOR,
@@ -72,19 +72,6 @@ class Row:
     drawn: tuple[Value | None, ...] = ()
     """The simulated values, for all seeds."""
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the row as JSON."""
-        return {
-            "act": self.phase,
-            "subject": self.name.subject,
-            "what": self.name.what,
-            "kind": self.name.kind,
-            "recorded": list(self.recorded),
-            "simulated": self.simulated,
-            "verdict": self.verdict,
-            "why": self.why,
-        }
-
 
 @dataclass(frozen=True)
 class Comparison:
@@ -107,19 +94,6 @@ class Comparison:
     def same(self) -> bool:
         """True if the recorded and the simulated runs have no differences."""
         return not self.differences and not self.steps
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the comparison as JSON."""
-        return {
-            "same": self.same,
-            "sides": list(self.sources),
-            "not_evaluated": sum(row.verdict == "undecided" for row in self.rows),
-            "recorded_runs": self.runs,
-            "seeds": self.seeds,
-            "steps_that_differ": list(self.steps),
-            "differences": len(self.differences),
-            "facts": [row.to_json() for row in self.rows],
-        }
 
 
 def compare(recorded: Sequence[History], simulated: Sequence[History]) -> Comparison:

@@ -23,7 +23,7 @@ from simswarm.live.compare.facts import Facts, Kind, Name
 from simswarm.live.compare.history import History, TaskHistory
 from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import Phase
-from simswarm.live.compare.steps import FAULTS, Step
+from simswarm.live.compare.steps import FAULT_VERBS, Step
 from simswarm.live.compare.tolerances import TIME_PRECISION
 from simswarm.report.knowledge import Periods
 
@@ -188,7 +188,7 @@ def _list_faults(
 ) -> Iterator[_DnsChangeCause]:
     """Yield the faults up to time `t` on the given two nodes, or on any node if None."""
     for step in history.steps:
-        if step.verb in FAULTS.values() and step.t <= t and (not nodes or step.subject in nodes):
+        if step.verb in FAULT_VERBS and step.t <= t and (not nodes or step.subject in nodes):
             yield _build_fault_cause(step)
 
 

@@ -11,16 +11,7 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-FAULTS = {
-    "sigkill": "crash",
-    "boot": "boot",
-    "network cut": "cut off",
-    "network healed": "reconnect",
-    "sigstop": "freeze",
-    "sigcont": "resume",
-    "swarm join": "join",
-}
-"""Maps the prefix of a fault's description in a recording to the step's verb."""
+FAULT_VERBS = ("crash", "boot", "cut off", "reconnect", "freeze", "resume", "join")
 NODE_VERBS = {"promote": "promote", "demote": "demote", "rm": "remove node"}
 SERVICE_VERBS = {"update": "update", "rollback": "roll back", "rm": "remove"}
 END_CONTAINER = "end a container"
@@ -47,13 +38,6 @@ class Step:
     def effect(self) -> float:
         """The estimated time at which the step took effect, allowing for slow delivery."""
         return max(self.t, self.t + self.took - MAX_RESPONSE_DELAY)
-
-
-def build_fault_step(t: float, action: str, host: str) -> Step:
-    """Return the step for a recorded fault."""
-    lower = action.lower()
-    verb = next((verb for start, verb in FAULTS.items() if lower.startswith(start)), lower)
-    return Step(t, verb, host, action, on_node=True)
 
 
 def parse_command_steps(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:

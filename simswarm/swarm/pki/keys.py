@@ -37,15 +37,6 @@ def load_private_key(key: bytes) -> ec.EllipticCurvePrivateKey:
     return ec.derive_private_key(int.from_bytes(key, "big"), ec.SECP256R1())
 
 
-def encode_key_pem(key: bytes) -> bytes:
-    """Return an unencrypted key in PEM, for TLS libraries."""
-    return load_private_key(key).private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.NoEncryption(),
-    )
-
-
 def encode_encrypted_key_pem(key: bytes, password: bytes) -> bytes:
     """Return a key in PEM, encrypted with a password (PKCS#8)."""
     return load_private_key(key).private_bytes(

@@ -1,4 +1,4 @@
-"""Classify each `TaskSpec` field: passed to Docker, handled by simswarm's nodes, or unsupported.
+"""Find the `TaskSpec` fields that a live run doesn't support, and those that need permission.
 
 A setting is either passed to the Docker engine, handled by the swarm nodes, or omitted with a
 warning. Some settings that are passed to the engine give a container privileged access to its host,
@@ -17,53 +17,6 @@ from simswarm.swarm.base.engine import NO_NEW_PRIVILEGES, ContainerMount, Contai
 from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
 
 ALLOW_FLAG = "--allow-privileges"
-
-PASSED_TO_ENGINE = (
-    "container.image",
-    "container.command",
-    "container.args",
-    "container.env",
-    "container.hostname",
-    "container.labels",
-    "container.health",
-    "container.stop_signal",
-    "container.mounts",
-    "container.options.user",
-    "container.options.directory",
-    "container.options.groups",
-    "container.options.init",
-    "container.options.tty",
-    "container.options.open_stdin",
-    "container.options.read_only",
-    "container.options.pids",
-    "container.options.hosts",
-    "container.options.nameservers",
-    "container.options.dns_search",
-    "container.options.dns_options",
-    "container.options.sysctls",
-    "container.options.capabilities_add",
-    "container.options.capabilities_drop",
-    "container.options.ulimits",
-    "container.options.log_options",
-    "log_driver",
-    "limits.nano_cpus",
-    "limits.memory_bytes",
-)
-"""Fields that are passed to the Docker engine when a container is created."""
-
-HANDLED_BY_NODES = (
-    "container.stop_grace",
-    "container.secrets",
-    "container.configs",
-    "networks",
-    "reservations",
-    "limits.generic",
-    "restart",
-    "placement",
-    "force_update",
-    "runtime",
-)
-"""Fields that managers and agents handle, with the same code as in a simulation."""
 
 LEFT_OUT: Mapping[str, str] = {
     "container.options.isolation": "its isolation",

@@ -179,9 +179,9 @@ def test_other_settings_of_the_swarm_are_caught() -> None:
 @pytest.mark.slow
 def test_a_service_that_was_not_recorded_is_a_difference(tmp_path: Path) -> None:
     simulated = played(range(1, 3))
-    report = compare(read_recording(RECORDING), simulated).to_json()
-    assert report["same"]
-    assert report["facts"]
+    report = compare(read_recording(RECORDING), simulated)
+    assert report.same
+    assert report.rows
     less = rewritten(tmp_path, lambda records: [row for row in records if "glob" not in str(row)])
     found = compare(read_recording(less), simulated)
     assert not found.same

@@ -27,10 +27,11 @@ from simswarm.swarm.pki.certificates import (
     key_id,
     parse_single_certificate,
 )
-from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
+from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.store import Store
 from simswarm.swarm.wire import codec
 from tests.swarm.manager.dispatcher.bench import Committer, Seed
+from tests.swarm.pki.plain_keys import encode_key_pem
 
 WALL = 1_767_225_600 * SECOND
 YEAR = 365 * 24 * HOUR

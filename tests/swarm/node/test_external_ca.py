@@ -11,13 +11,13 @@ from simswarm.swarm.manager.ca.rotation import NOT_CROSS_SIGNED_TEXT, TWO_EXTERN
 from simswarm.swarm.model.objects import Issuance, Node
 from simswarm.swarm.model.specs import ExternalCA
 from simswarm.swarm.pki.certificates import Authority, create_root
-from simswarm.swarm.pki.keys import encode_key_pem
 from simswarm.swarm.pki.verify import identify, verify
 from simswarm.swarm.wire.control import CallFailed, UpdateCluster
 from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
 from tests.swarm.node.test_root_rotation import ready, swarm, update
+from tests.swarm.pki.plain_keys import encode_key_pem
 
 URL = "https://ca.example/api/v1/cfssl/sign"
 ABROAD, ELSEWHERE = (create_root(Entropy(seed), WALL_EPOCH) for seed in (7, 8))

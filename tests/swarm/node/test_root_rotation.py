@@ -19,7 +19,6 @@ from simswarm.swarm.node.refusals import (
 )
 from simswarm.swarm.pki.certificates import create_root
 from simswarm.swarm.pki.datakeys import format_unlock_key
-from simswarm.swarm.pki.keys import encode_key_pem
 from simswarm.swarm.pki.verify import verify
 from simswarm.swarm.wire.control import (
     CallFailed,
@@ -39,6 +38,7 @@ from simswarm.swarm.wire.control import (
 )
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
+from tests.swarm.pki.plain_keys import encode_key_pem
 
 
 def ask(world, request, name="m1"):

@@ -34,8 +34,9 @@ from simswarm.swarm.pki.certificates import (
     matches_private_key,
     new_serial,
 )
-from simswarm.swarm.pki.keys import encode_key_pem, new_private_key, parse_key_pem
+from simswarm.swarm.pki.keys import new_private_key, parse_key_pem
 from simswarm.swarm.pki.verify import Untrusted, get_validity_period, identify, verify, verify_peer
+from tests.swarm.pki.plain_keys import encode_key_pem
 
 NOW = 1_767_225_600 * SECOND
 DAY = 24 * HOUR

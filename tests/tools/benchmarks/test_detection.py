@@ -10,7 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.hunt.raft.states import PROBES
+from tests.hunt.fault_kinds import FAULT_KINDS
 from tools.benchmarks import detection
 from tools.benchmarks.catalogues import BUGS, CONSENSUS, CONTROL_PLANE, CONTROLS
 from tools.benchmarks.detection import JobRunner, controls, searches, shrinks

@@ -29,10 +29,11 @@ from simswarm.swarm.pki.certificates import (
     new_serial,
 )
 from simswarm.swarm.pki.cfssl import build_node_sign_request, parse_sign_response
-from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
+from simswarm.swarm.pki.keys import new_private_key
 from simswarm.worlds.live.https_client import HTTPSClient
 from simswarm.worlds.live.tls import TLSContexts
 from simswarm.worlds.sim.external_cas import sign
+from tests.swarm.pki.plain_keys import encode_key_pem
 
 NOW = time.time_ns()
 CHANCE = Entropy(3)

@@ -22,13 +22,14 @@ from simswarm.swarm.pki.certificates import (
     issue,
     new_serial,
 )
-from simswarm.swarm.pki.keys import encode_key_pem, new_private_key
+from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.pki.verify import identify
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.access import is_authorized_sender
 from simswarm.swarm.wire.ca import CertificateIssued, GetRoot, RootCertificate
 from simswarm.swarm.wire.dispatcher import HeartbeatReply
 from simswarm.worlds.live.framing import MAX_WORKER_BYTES, encode_frame, hello
+from tests.swarm.pki.plain_keys import encode_key_pem
 from tests.worlds.live.test_transport import Peer, peers
 
 NOW = time.time_ns()
