@@ -8,15 +8,13 @@ from simswarm.analysis.audit.checks.readers import list_reader_probes
 from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.scenario.services import Services
 
 
 def list_probes(setup: Setup) -> list[Probe]:
     """Return a probe for each suspected weakness. A sound stack has none."""
-    services = Services(setup.audit_input.scenario)
     return [
-        *list_reachability_probes(setup, services),
-        *list_manager_probes(setup, services),
+        *list_reachability_probes(setup, setup.services),
+        *list_manager_probes(setup, setup.services),
         *list_shutdown_probes(setup),
         *list_reader_probes(setup),
     ]

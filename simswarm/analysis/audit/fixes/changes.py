@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import reduce
 from typing import Any
 
+from simswarm.analysis.audit.checks.findings import Key
 from simswarm.analysis.audit.fixes.proposal import Keys, Pin, Proposal
 from simswarm.runner.results.result import Json
 
@@ -25,13 +26,13 @@ class Changes:
         return {pin.label: pin.node for pin in self.pins}
 
 
-def combine_proposals(chosen: Iterable[tuple[str, Proposal]]) -> Changes:
-    """Combine (service, proposal) pairs into the changes of a stack."""
+def combine_proposals(chosen: Mapping[Key, Proposal]) -> Changes:
+    """Combine the proposals for some findings into the changes of a stack."""
     override: Json = {}
     pins: dict[Pin, None] = {}
-    for service, proposal in chosen:
+    for (_, service), proposal in chosen.items():
         if proposal.keys:
-            override = deep_merge(override, {service: nest_keys(proposal.keys)})
+            override = deep_merge(override, {service or "": nest_keys(proposal.keys)})
         if (pin := proposal.pin) is not None:
             pins[pin] = None
             override = deep_merge(override, {name: nest_keys(pin.keys) for name in pin.readers})

@@ -65,7 +65,7 @@ def try_proposals(
     while True:
         for key in _find_unpinned_proposals(chosen, proposed):
             advice[key] = f"{chosen.pop(key).description}; {UNSAFE}"
-        changes = combine_proposals((key[1] or "", proposal) for key, proposal in chosen.items())
+        changes = combine_proposals(chosen)
         if not chosen:
             return FixResults({}, advice, changes)
         setup = _omit_services_without_results(setup, original, chosen)
@@ -105,7 +105,7 @@ def _run_trial(
     Raises:
         WorkersLost: A worker is gone, which is no fault of the proposals.
     """
-    changes = combine_proposals((key[1] or "", proposal) for key, proposal in chosen.items())
+    changes = combine_proposals(chosen)
     try:
         changed = build_setup(setup.audit_input.with_override(changes.override, changes.labels))
         trial = runner.run_all(StackResults(changed), "testing the fixes")
@@ -234,7 +234,7 @@ def _build_tested_fix(
     key: Key, proposal: Proposal, original: StackResults, trial: StackResults
 ) -> Fix:
     """Build the `Fix` for a proposal; `trial` is the result with all changes applied."""
-    own_changes = combine_proposals([(key[1] or "", proposal)])
+    own_changes = combine_proposals({key: proposal})
     side_effects = _find_fix_side_effects(original, trial)
     effects = [effect for effect in side_effects if effect.service == key[1]]
     costs = [effect.message for effect in effects if effect.check not in _CHECKS_AFFECTED_BY_PINS]

@@ -45,7 +45,7 @@ def propose(audit_input, checks=CHECKS, services=("app",)):
         for check in checks
         for name in services
     ]
-    return combine_proposals((key[1], fix) for key, fix in build_proposals(setup, found).items())
+    return combine_proposals(build_proposals(setup, found))
 
 
 def app(**deploy):
@@ -252,7 +252,7 @@ def test_a_changed_stack_keeps_its_label_and_a_copy_is_warned(tmp_path, director
 def test_a_new_override_drops_only_what_the_data_no_longer_needs(tmp_path):
     def replace_without_fixes(service):
         earlier.require_data_protection_kept(
-            subject_of(tmp_path, {"app": service}), combine_proposals(())
+            subject_of(tmp_path, {"app": service}), combine_proposals({})
         )
 
     start_first = {"update_config": {"order": "start-first"}}
