@@ -85,7 +85,8 @@ def check_release_on_one_node(context: Context, name: str) -> Iterator[tuple[str
     if effect.update == "updating" and effect.pending:
         managers = setup.audit_input.scenario.cluster.manager_names
         needs_manager = set(setup.profiles[name].nodes) <= set(managers)
-        impact = f"never completes if the swarm has one node{' or one manager' * needs_manager}"
+        size = "one node or one manager" if needs_manager else "one node"
+        impact = f"never completes if the swarm has {size}"
         yield name, _report_stuck_update(name, effect, impact)._replace(is_hypothetical=True)
 
 

@@ -82,9 +82,13 @@ def list_details(report: Report, entries: Sequence[Entry], *, is_verbose: bool) 
     yield Detail("cause", first.finding.cause)
     yield Detail("simulated", _describe_runs(entries))
     if is_verbose:
-        yield from _join("assumed", (text for one in entries for text in one.finding.assumptions))
+        yield from _join(
+            "assumed", (text for entry in entries for text in entry.finding.assumptions)
+        )
     yield from _list_fixes(report, entries)
-    yield from _join("trade-off", (text for one in entries if one.fix for text in one.fix.tradeoff))
+    yield from _join(
+        "trade-off", (text for entry in entries if entry.fix for text in entry.fix.tradeoff)
+    )
     yield from _list_suggestions(entries)
     profiles = (report.profiles.get(entry.finding.service or "") for entry in entries)
     if any(profile is not None and profile.may_run_once for profile in profiles):
@@ -113,7 +117,12 @@ def _describe_runs(entries: Sequence[Entry]) -> str:
 
 def _list_fixes(report: Report, entries: Sequence[Entry]) -> Iterator[Detail]:
     """Yield each distinct piece of YAML and of advice, with the services that it is for."""
-    pins = {pin: one.fix.description for one in entries if one.fix for pin in one.fix.changes.pins}
+    pins = {
+        pin: entry.fix.description
+        for entry in entries
+        if entry.fix
+        for pin in entry.fix.changes.pins
+    }
     for pin, description in pins.items():
         command = f"docker node update --label-add {pin.label}=true NODE"
         yield Detail("fix", f"{description}:", (command,))

@@ -83,7 +83,9 @@ def test_the_downtime_of_a_possible_server_fails_only_once_it_is_declared(tmp_pa
     assert report.changes.override == {}
     server = audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": []})
     assert server.decide_verdict() == "fail"
-    assert ("never-restarted", "app") in [one.finding.key for one in server.entries if one.fix]
+    assert ("never-restarted", "app") in [
+        entry.finding.key for entry in server.entries if entry.fix
+    ]
     assert not audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": ["app"]}).entries
 
 

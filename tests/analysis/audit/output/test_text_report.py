@@ -64,7 +64,7 @@ def test_a_finding_has_its_source_line_its_evidence_and_its_fix(report):
 
 
 def test_services_with_the_same_problem_share_a_finding(report):
-    (group,) = [one for one in summarize(report).shown if "new image" in one.risk]
+    (group,) = [group for group in summarize(report).shown if "new image" in group.risk]
     assert len(group.entries) == 3
     assert format_text(report).count("failure_action: rollback") == 1
 
