@@ -30,6 +30,7 @@ from simswarm.swarm.base.engine import (
     Outcome,
     VolumeOperation,
 )
+from simswarm.swarm.base.entropy import combine_ids
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import labels
@@ -132,7 +133,7 @@ class NodeDependencies:
     def _find_dependency(
         self, kind: SecretOrConfigKind, reference: Reference, task_id: str
     ) -> SecretOrConfig:
-        task_payload = self.secrets_and_configs.get((kind, f"{reference.id}.{task_id}"))
+        task_payload = self.secrets_and_configs.get((kind, combine_ids(reference.id, task_id)))
         item = task_payload or self.secrets_and_configs.get((kind, reference.id))
         if item is None:
             raise NotFound(
