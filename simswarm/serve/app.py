@@ -161,12 +161,8 @@ class EngineApp:
         if is_control_path(path):
             await respond(http, send, handle)
             return
-        query, body, now = (
-            dict(http.query_params),
-            decode_body_for_log(content),
-            engines.session.now,
-        )
-        request = ToolRequest(http.method, path, query, body, node, now / SECOND)
+        query, body = dict(http.query_params), decode_body_for_log(content)
+        request = ToolRequest(http.method, path, query, body, node, engines.session.now / SECOND)
         await ApiExchange(http, send, engines, request).run(
             partial(_build_http_response, http, handle)
         )

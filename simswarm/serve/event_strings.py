@@ -137,6 +137,5 @@ def _map_stack_string(name: str, text: str, convert: Convert) -> str:
     if "$" in text.replace("$$", ""):
         return convert(_DEFAULT.sub(convert_default, text), "text")
     text = text.replace("$$", "$")
-    return (_map_variable(name, text, convert) if name else convert(text, "text")).replace(
-        "$", "$$"
-    )
+    converted = _map_variable(name, text, convert) if name else convert(text, "text")
+    return converted.replace("$", "$$")

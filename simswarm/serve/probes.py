@@ -59,8 +59,9 @@ class ProbeHistory:
             if container.unhealthy_at is None:
                 return list(new)
         at, end = self.log[-1].at if self.log else started, container.ended or now
+        start_period_end = started + check.start_period
         while True:
-            remaining = started + check.start_period - at
+            remaining = start_period_end - at
             if remaining > 0 and not _is_healthy_at(container, at):
                 at += (
                     min(start_interval, remaining)
@@ -78,11 +79,8 @@ class ProbeHistory:
                 or run_to_completion(Shell.of(container.id, container.config), command)
                 or (0, "")
             )
-            new.append(
-                self._record_probe(
-                    container, HealthProbe(at, command, *outcome), started + check.start_period
-                )
-            )
+            probe = HealthProbe(at, command, *outcome)
+            new.append(self._record_probe(container, probe, start_period_end))
 
     def _copy_simulated_probes(
         self, container: Container, command: tuple[str, ...], timeout: Duration

@@ -138,11 +138,9 @@ class PageApp:
         """Write a file unless someone else has changed it, and return its new hash."""
         path = normpath(join(HOME, request.path))
         new_hash = _hash_content(request.content)
+        accepted_hashes = (request.base_hash, new_hash)
         try:
-            if request.base_hash is not None and self._hash_file(path) not in (
-                request.base_hash,
-                new_hash,
-            ):
+            if request.base_hash is not None and self._hash_file(path) not in accepted_hashes:
                 raise ApiError(412, f"{path} was changed by a command or in another browser tab")
             self._workspace.playground.files.write(path, request.content)
         except OSError as error:

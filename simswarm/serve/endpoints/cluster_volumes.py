@@ -128,10 +128,8 @@ async def _update_volume(request: ApiRequest) -> None:
     if request.node.manager is None:
         text = "volume update only valid for cluster volumes, but swarm is unavailable"
         raise ApiError(503, text)
-    version, body = (
-        request.parse_object_version("swarm object"),
-        request.body("request.VolumeUpdateBody"),
-    )
+    version = request.parse_object_version("swarm object")
+    body = request.body("request.VolumeUpdateBody")
     spec = resolve("volume", request.ref, await _fetch_cluster_volumes(request)).spec
     availability = _AVAILABILITY.get(body["Spec"]["Availability"], spec.availability)
     update = control.UpdateVolume(request.ref, version, replace(spec, availability=availability))

@@ -103,9 +103,8 @@ def get_health_status(state: Container) -> str:
 def _format_status_text(state: Container, now: Instant) -> str:
     if state.running:
         health = get_health_status(state).replace("starting", "health: starting")
-        return f"Up {format_human_duration(now - (state.started or 0))} ({health})".removesuffix(
-            " (none)"
-        )
+        uptime = format_human_duration(now - (state.started or 0))
+        return f"Up {uptime}" if health == "none" else f"Up {uptime} ({health})"
     if state.ended is None:
         return "Created"
     return f"Exited ({state.exit_code}) {format_human_duration(now - state.ended)} ago"

@@ -393,10 +393,8 @@ async def _prune_containers(request: ApiRequest) -> Json:
     filters, deleted = request.filters(("label", "label!", "until")), []
     until = parse_until_filter(request, filters)
     for id, container in list(request.daemon.containers.items()):
-        state, created = (
-            container.state,
-            request.to_client_time(request.host.wall(container.created)),
-        )
+        state = container.state
+        created = request.to_client_time(request.host.wall(container.created))
         is_old = until is None or created <= until
         if not state.running and is_old and has_labels(dict(state.config.labels), filters):
             _destroy_container(request, container)

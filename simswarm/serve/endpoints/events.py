@@ -49,9 +49,8 @@ async def _stream_events(request: ApiRequest, period: FollowEvents, filters: Fil
         new += [event for _, event in sorted(local)]
         serial, commits = daemon.serial, node.events.commits
         for event in sorted(new, key=lambda event: event["timeNano"]):
-            if (at := request.to_client_time(event["timeNano"])) in times and matches_filters(
-                event, filters
-            ):
+            at = request.to_client_time(event["timeNano"])
+            if at in times and matches_filters(event, filters):
                 yield {**event, "time": at // SECOND, "timeNano": at}
         if time.time_ns() >= times.stop or request.host.node is not node:
             yield None

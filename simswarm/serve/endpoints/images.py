@@ -159,19 +159,15 @@ def _build_age_filter(request: ApiRequest, filters: Filters) -> Callable[[Image]
 
 async def _list_images(request: ApiRequest) -> list[Json]:
     filters = request.filters(("before", "dangling", "label", "reference", "since", "until"))
-    patterns, dangling = (
-        get_filter_values(filters, "reference"),
-        parse_bool_filter(filters, "dangling"),
-    )
+    patterns = get_filter_values(filters, "reference")
+    dangling = parse_bool_filter(filters, "dangling")
     if request.api.requested < 41 and request.query("filter"):
         patterns.append(request.query("filter"))
-    images, matches_age, summaries = (
-        _get_image_store(request),
-        _build_age_filter(request, filters),
-        [],
-    )
+    images = _get_image_store(request)
+    matches_age = _build_age_filter(request, filters)
     omitted_counts = {"Containers": -1} if request.api.requested < 51 else {}
     omitted_counts |= {} if request.parse_bool("shared-size") else {"SharedSize": -1}
+    summaries = []
     for image in sorted(images.by_id.values(), key=lambda image: -image.pushed_at):
         references = images.references(image)
         if patterns:
@@ -301,11 +297,9 @@ async def _tag_image(request: ApiRequest) -> Response:
 
 
 def _remove_images(request: ApiRequest, names: Sequence[str], *, force: bool) -> list[Json]:
-    images, containers, removed = (
-        _get_image_store(request).copy(),
-        _get_containers(request),
-        list[ImageRemoval](),
-    )
+    images = _get_image_store(request).copy()
+    containers = _get_containers(request)
+    removed: list[ImageRemoval] = []
     with _as_api_errors():
         for name in names:
             removed += images.remove(name, containers, force=force)
@@ -320,10 +314,8 @@ async def _remove_image(request: ApiRequest) -> list[Json]:
 
 async def _prune_images(request: ApiRequest) -> Json:
     filters = request.filters(("dangling", "label", "label!", "until"))
-    with_tagged, matches_age = (
-        parse_bool_filter(filters, "dangling") is False,
-        _build_age_filter(request, filters),
-    )
+    with_tagged = parse_bool_filter(filters, "dangling") is False
+    matches_age = _build_age_filter(request, filters)
     unused = _get_image_store(request).list_unused(
         _get_containers(request), with_tagged=with_tagged
     )

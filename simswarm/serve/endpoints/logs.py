@@ -51,12 +51,11 @@ def _parse_log_options(request: SwarmRequest, *, is_swarm_log: bool) -> LogOptio
 def _encode_log_line(request: SwarmRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
     if not request.parse_bool("stderr" if line.is_error and not tty else "stdout"):
         return b""
-    words = (
-        [format_log_time(request.to_client_time(line.at))]
-        if request.parse_bool("timestamps")
-        else []
-    )
-    words += [details] if request.parse_bool("details") else []
+    words = []
+    if request.parse_bool("timestamps"):
+        words.append(format_log_time(request.to_client_time(line.at)))
+    if request.parse_bool("details"):
+        words.append(details)
     prefix = "".join(f"{word} " for word in words).encode()
     stream = STDERR if line.is_error else STDOUT
     texts = request.state.unmask_payload(line.text.encode()).splitlines() or [b""]
@@ -64,10 +63,8 @@ def _encode_log_line(request: SwarmRequest, line: LogLine, details: str, *, tty:
 
 
 async def _get_service_logs(request: SwarmRequest) -> Response:
-    options, service = (
-        _parse_log_options(request, is_swarm_log=True),
-        await find_service(request, request.ref),
-    )
+    options = _parse_log_options(request, is_swarm_log=True)
+    service = await find_service(request, request.ref)
     subscription = SubscribeLogs(LogSelector(services=(service.id,)), options)
     return _build_swarm_log_response(request, subscription, service.spec.task)
 
@@ -103,10 +100,8 @@ async def _stream_swarm_logs(
 
 
 async def _get_container_logs(request: ApiRequest) -> Response:
-    options, container = (
-        _parse_log_options(request, is_swarm_log=False),
-        find_container(request, request.ref),
-    )
+    options = _parse_log_options(request, is_swarm_log=False)
+    container = find_container(request, request.ref)
     skipped = 0 if options.tail is None else max(0, len(container.state.log()) - options.tail)
     until = None if request.query("until") == "0" else request.parse_timestamp("until")
     media_type = request.get_stream_media_type(tty=container.state.config.options.tty)

@@ -142,10 +142,8 @@ async def find_network(
     ):
         if len(matches) == 1:
             return matches[0]
-        count, text = (
-            f"{len(matches)} matches found based on {basis}",
-            f"network {ref} is ambiguous",
-        )
+        count = f"{len(matches)} matches found based on {basis}"
+        text = f"network {ref} is ambiguous"
         if matches:
             is_read = request.http.method == "GET"
             raise ApiError(400, f"{count}: {text}" if is_read else f"{text} ({count})")
@@ -321,16 +319,13 @@ def _build_connected_container_json(name: str, endpoint: Json) -> Json:
 def inspect_network(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
     """Return a network's JSON with its local containers, peers and, if `verbose`, services."""
     id, name, store = network["Id"], network["Name"], request.store
-    members, balancer_address = (
-        find_connected_containers(request, network),
-        _find_load_balancer_addresses(request).get(id),
-    )
+    members = find_connected_containers(request, network)
+    balancer_address = _find_load_balancer_addresses(request).get(id)
     if name == GATEWAY_BRIDGE and _find_load_balancer_addresses(request):
         gateway = build_endpoint_json(id, request.name, "172.18.0.2/16")
         members["ingress-sbox"] = _build_connected_container_json("gateway_ingress-sbox", gateway)
-    if (
-        balancer_address is None and members and network["Driver"] == OVERLAY
-    ):  # only for `docker run`
+    if balancer_address is None and members and network["Driver"] == OVERLAY:
+        # This happens only for `docker run`.
         subnet = ip_network(network["IPAM"]["Config"][0]["Subnet"], strict=False)
         balancer_address = f"{subnet.broadcast_address - 1}/{subnet.prefixlen}"
     if balancer_address is None or store is None:

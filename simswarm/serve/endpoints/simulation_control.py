@@ -248,10 +248,8 @@ async def inject_event(session: Session, event: Event) -> list[str]:
         f"no service currently uses the image {name}"
         for name in _find_unused_images(session, event)
     ]
-    log, numbers = (
-        session.runner.state.event_log,
-        range(first, session.recorder.event_count),
-    )
+    log = session.runner.state.event_log
+    numbers = range(first, session.recorder.event_count)
     await session.simulate_latency(RETURN_TIME)
     while any(map(log.is_running, numbers)):
         await session.simulate_latency(RETURN_TIME)

@@ -246,9 +246,8 @@ async def _init_swarm(request: ApiRequest) -> str:
     )
     extras["DefaultAddrPool"] = body.get("DefaultAddrPool", [spec.address_pool]) or None
     request.engines.state.extras[(await _fetch_cluster(request)).id] = extras
-    await request.session.simulate_latency(
-        WATCH_DELAY
-    )  # dockerd responds once it is watching its manager
+    # dockerd responds once it is watching its manager.
+    await request.session.simulate_latency(WATCH_DELAY)
     if availability is not Availability.ACTIVE:
         await _run_client_operation(
             request, operations.change_nodes([node_id], NodeChange(availability=availability))
@@ -263,9 +262,8 @@ async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
     """
     address, requested_spec = _resolve_advertise_address(request, body), body["Spec"]
     parse_availability(body)
-    _build_initial_spec(
-        request, body
-    )  # refuse invalid settings before the other managers are dropped
+    # Refuse invalid settings before the other managers are dropped.
+    _build_initial_spec(request, body)
     info = await request.ask(control.ForceNewCluster(), control.Info)
     request.session.advertise(request.name, address)
     await _await_restart(request)

@@ -64,10 +64,8 @@ async def _ping(invocation: Invocation, sender: TaskSender) -> int:
     if not re.fullmatch("[0-9]{1,9}", count := options.get("-c", "0")):
         raise CommandError(f"ping: invalid number '{count}'")
     interval = max(_parse_seconds("ping", options.get("-i")) or SECOND, 100 * MILLISECOND)
-    timeout, limit = (
-        _parse_seconds("ping", options.get("-W")) or SECOND,
-        _parse_seconds("ping", options.get("-w")),
-    )
+    timeout = _parse_seconds("ping", options.get("-W")) or SECOND
+    limit = _parse_seconds("ping", options.get("-w"))
     address = sender.resolve(host.lower())
     if address is None:
         raise CommandError(f"ping: bad address '{host}'")
