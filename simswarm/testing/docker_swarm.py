@@ -31,6 +31,7 @@ from simswarm.runner.verdict.premises import MAY_FAIL_HINT
 from simswarm.scenario.loading.write import format_event_line
 from simswarm.scenario.model import Scenario
 from simswarm.serve.api_faults import Kind, ToolRequest
+from simswarm.serve.endpoints.simulation_control import list_violations
 from simswarm.serve.server import ListenAddresses, Server, control_socket, node_socket
 from simswarm.serve.session import Session, load_served_scenario, parse_speed
 from simswarm.serve.streams import POLL_SECONDS
@@ -324,9 +325,7 @@ class DockerSwarm:
     def _find_problems(self) -> list[str]:
         problems = list(self._bugs)
         problems += [
-            f"the swarm violated an invariant: {invariant.name}: {violation}"
-            for invariant in self._session.runner.invariants
-            for violation in invariant.violations
+            f"the swarm violated an invariant: {text}" for text in list_violations(self._session)
         ]
         if not self._bugs:
             problems += self._find_scenario_failures()

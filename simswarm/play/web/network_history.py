@@ -46,7 +46,7 @@ class NetworkHistory:
 
 def _pack_request(record: TraceRecord) -> dict[str, object]:
     """Return the fields of a response. `is_lost` means that the last hop got no reply."""
-    fields: dict[str, object] = dict(zip(record.names, record.values, strict=True))
+    fields: dict[str, object] = dict(record.fields)
     # With an address but no node for it, the request has reached its entry node and not left it.
     is_stuck = record.get("address") and not record.get("target")
     is_silent = record.get("error") in (TIMED_OUT, NO_ROUTE) and not record.get("answerer")

@@ -14,7 +14,7 @@ from simswarm.docker.units import (
     SHORT_ID,
     format_api_timestamp,
     format_go_time,
-    format_human_duration,
+    format_time_ago,
     truncate_with_ellipsis,
 )
 from simswarm.docker.values import parse_integer
@@ -56,13 +56,13 @@ def _build_row(container: Json, now: Instant, *, truncate: bool) -> Json:
         is_image_id = image.startswith("sha256:")
         image = image.removeprefix("sha256:")[:SHORT_ID] if is_image_id else image.partition("@")[0]
         mounts = [truncate_with_ellipsis(mount, _MOUNT_WIDTH) for mount in mounts]
-    created, labels = container["Created"] * SECOND, container["Labels"]
+    created, labels = format_api_timestamp(container["Created"] * SECOND), container["Labels"]
     return {
         "ID": id,
         "Image": image,
         "Command": go_quote(command),
-        "CreatedAt": format_go_time(format_api_timestamp(created)),
-        "RunningFor": f"{format_human_duration(now - created)} ago",
+        "CreatedAt": format_go_time(created),
+        "RunningFor": format_time_ago(created, now),
         "State": container["State"],
         "Status": container["Status"],
         "Ports": _format_ports(container["Ports"]),

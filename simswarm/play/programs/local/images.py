@@ -10,12 +10,7 @@ from collections.abc import Iterator
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments
-from simswarm.docker.units import (
-    SHORT_ID,
-    format_api_timestamp,
-    format_go_time,
-    format_human_duration,
-)
+from simswarm.docker.units import SHORT_ID, format_api_timestamp, format_go_time, format_time_ago
 from simswarm.play.program import Invocation
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient, encode_filters
@@ -53,15 +48,15 @@ def _build_rows(image: Json, now: Instant, *, truncate: bool) -> Iterator[Json]:
         (repository(reference), reference.rpartition(":")[2])
         for reference in image["RepoTags"] or ()
     ]
-    created = image["Created"] * SECOND
+    created = format_api_timestamp(image["Created"] * SECOND)
     for name, tag in names or [(name, _NONE) for name in digests or [_NONE]]:
         yield {
             "Repository": name,
             "Tag": tag,
             "Digest": digests.get(name, _NONE),
             "ID": image["Id"].removeprefix("sha256:")[:SHORT_ID] if truncate else image["Id"],
-            "CreatedSince": f"{format_human_duration(now - created)} ago",
-            "CreatedAt": format_go_time(format_api_timestamp(created)),
+            "CreatedSince": format_time_ago(created, now),
+            "CreatedAt": format_go_time(created),
             "Size": "0B",
         }
 

@@ -10,7 +10,7 @@ from simswarm.docker.api.versions import get_default_api
 from simswarm.docker.client.commands.info import format_swarm_section
 from simswarm.docker.client.go_types import decode_go_value
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments
-from simswarm.docker.units import format_size
+from simswarm.docker.units import add_title_line, format_size
 from simswarm.play.program import Invocation
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient
@@ -45,7 +45,6 @@ def _build_template_fields(swarm: Json, client: str) -> Json:
 
 def _format_info(info: Json, client_release: str) -> str:
     plugins = info["Plugins"]
-    labels = [f"  {label}" for label in info["Labels"]]
     lines = [
         "Client:",
         f" Version:    {client_release}",
@@ -75,7 +74,7 @@ def _format_info(info: Json, client_release: str) -> str:
         f" Name: {info['Name']}",
         f" ID: {info['ID']}",
         f" Docker Root Dir: {info['DockerRootDir']}",
-        *([" Labels:", *labels] if labels else []),
+        *add_title_line(" Labels:", (f"  {label}" for label in info["Labels"])),
         " Experimental: false",
         " Live Restore Enabled: false",
     ]
