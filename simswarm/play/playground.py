@@ -62,13 +62,6 @@ class FinishedCommand(NamedTuple):
     """The last programs that the command line ran, without the shell's own, such as `echo`."""
 
 
-class ReplayProgress(NamedTuple):
-    """The simulated time that a replay has reached, and the time at which it ends."""
-
-    now: Instant
-    end: Instant
-
-
 def load_start_scenario(
     file: str | None = None,
     nodes: Sequence[str] = DEFAULT_NODES,
@@ -135,8 +128,8 @@ class Playground:
         """The session time from which the latest rewind or restart continued."""
         self.earliest_rewind: Instant = 0
         """The earliest session time to which a rewind keeps the setup of the current lesson."""
-        self.replay_progress: ReplayProgress | None = None
-        """The progress of a rewind or restart, or None if none is running."""
+        self.replay_progress: float | None = None
+        """The completed share of a rewind or restart, or None if none is running."""
         self.before_replacement: list[Callable[[], None]] = []
         """The callbacks that interrupt running commands before the session is replaced."""
         self._clock: asyncio.Task[None] | None = None
@@ -239,7 +232,7 @@ class Playground:
         last_yield = time.monotonic()
         try:
             while session.now < end:
-                self.replay_progress = ReplayProgress(session.now, end)
+                self.replay_progress = session.now / end
                 session.runner.advance(min(end, session.now + SECOND))
                 if time.monotonic() - last_yield > TURN_SECONDS:
                     await asyncio.sleep(0.001)  # long enough for an HTTP request to be read

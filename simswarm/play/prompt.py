@@ -95,7 +95,7 @@ class Prompt:
         self.directory = HOME
         self.has_logged_out = False
         """True if the last command was an `exit` with no `ssh` or container to return from."""
-        commands = {name: partial(self._call_program, name) for name in PROGRAMS}
+        commands = {name: partial(self._run_program, name, PROGRAMS[name]) for name in PROGRAMS}
         self._shell = Shell(playground.files, commands)
         self._shell.set_visible("docker", is_visible=False)
         self._is_shell_prepared = False
@@ -191,8 +191,9 @@ class Prompt:
         result = await self._shell.execute(
             text, partial(self._write, execution), previous_status=self._status, is_live=is_live
         )
-        login = ssh.read_login(self._shell, self._playground.nodes)
-        self.node, self.has_logged_out = login.node or self._home_node, login.has_logged_out
+        node = self._shell.get_variable(ssh.NODE_VARIABLE) or ""  # The user may overwrite it.
+        self.node = node if node in self._playground.nodes else self._home_node
+        self.has_logged_out = ssh.has_logged_out(self._shell)
         self.directory = self._shell.get_directory()
         if execution.abort is not None:
             raise execution.abort
@@ -223,9 +224,6 @@ class Prompt:
                 raise
 
         return await self._run_program("sh", run_line, call)
-
-    async def _call_program(self, name: str, call: ShellCall) -> int:
-        return await self._run_program(name, PROGRAMS[name], call)
 
     async def _run_program(self, name: str, program: Program, call: ShellCall) -> int:
         """Run a program, and turn its exceptions into a message and an exit status."""

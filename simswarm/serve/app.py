@@ -184,18 +184,16 @@ class EngineApp:
         request = ApiRequest(http, engines.state, node, path, api, content, ref, engines)
         if is_control_path(path):
             try:
-                result = await run_until_disconnect(http, handler(request))
+                return await run_until_disconnect(http, handler(request))
             finally:
                 await self._on_control_request()
-        else:
-            if engines.session.speed == MAX and _is_polling_request(request):
-                await engines.session.advance(POLL_TIME)
-            if engines.node(node) is None:
-                raise request.node_control.build_unavailable_error()
-            if not request.is_read:
-                engines.session.tick()
-            result = await call_with_api_version(handler, request)
-        return result
+        if engines.session.speed == MAX and _is_polling_request(request):
+            await engines.session.advance(POLL_TIME)
+        if engines.node(node) is None:
+            raise request.node_control.build_unavailable_error()
+        if not request.is_read:
+            engines.session.tick()
+        return await call_with_api_version(handler, request)
 
     def _find_route(self, method: str, path: str) -> tuple[Handler, str]:
         for route_method, pattern, handler in self._routes:

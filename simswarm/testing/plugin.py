@@ -308,13 +308,14 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         raise
     if problems := unreported():
         pytest.fail(problems, pytrace=False)
-    if FAILURES in sys.modules:
-        sys.modules[FAILURES].restore_violating_run()
-    violations = [found for source in _get_runs() for found in _get_violations(source)]
+    if (failures := sys.modules.get(FAILURES)) is None:  # The test has registered no run.
+        return
+    failures.restore_violating_run()
+    violations = [found for source in failures.get_runs() for found in _get_violations(source)]
     if violations:
         text = "\n".join(f"{name}: {violation}" for name, violation in violations)
         pytest.fail(f"the swarm violated an invariant\n{text}", pytrace=False)
-    if ineffective := _describe_ineffective_actions():
+    if ineffective := failures.describe_ineffective_actions():
         hint = "if that is intended, use act(…, may_fail=True)"
         text = "\n".join(ineffective)
         pytest.fail(f"an action failed or had no effect ({hint})\n{text}", pytrace=False)
@@ -342,21 +343,13 @@ def pytest_runtest_makereport(
     return report
 
 
-def _get_runs() -> list[Any]:
-    return sys.modules[FAILURES].get_runs() if FAILURES in sys.modules else []
-
-
-def _describe_ineffective_actions() -> list[str]:
-    return sys.modules[FAILURES].describe_ineffective_actions() if FAILURES in sys.modules else []
-
-
 def _get_violations(source: object) -> Sequence[tuple[str, object]]:
     return getattr(source, "violations", ())
 
 
 def _build_report_lines(item: pytest.Item, error: BaseException | None) -> tuple[list[str], int]:
     """Save the runs of a test; return the lines for its report, and the number of bundles."""
-    sources = _get_runs()
+    sources = sys.modules[FAILURES].get_runs() if FAILURES in sys.modules else []
     if not sources:
         return [], 0
     from simswarm.testing import failures

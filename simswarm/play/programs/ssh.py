@@ -7,9 +7,8 @@ function can set a variable, so `ssh` evaluates the code that the program `plan_
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from typing import NamedTuple
 
 from simswarm.files.problems import did_you_mean
 from simswarm.play.program import CommandError, Invocation
@@ -52,14 +51,6 @@ exit() {{
 """The shell code for `ssh` and `exit`. In a subshell or function, `exit` has its usual meaning."""
 
 
-class Login(NamedTuple):
-    """The state of a shell after a command."""
-
-    node: str | None
-    """The current node, or None if the user has overwritten the variable that holds it."""
-    has_logged_out: bool
-
-
 def format_login_script(node: str) -> str:
     """Return the shell code that makes a node the current one."""
     return (
@@ -74,10 +65,9 @@ def write_hostname_files(files: MemoryFiles, node: str) -> None:
             files.write(path, f"{node}\n".encode())
 
 
-def read_login(shell: Shell, nodes: Collection[str]) -> Login:
-    """Return the node that a shell is on, and whether its last command logged out."""
-    node = shell.get_variable(NODE_VARIABLE)
-    return Login(node if node in nodes else None, bool(shell.get_variable("__has_logged_out")))
+def has_logged_out(shell: Shell) -> bool:
+    """Return True if a shell's last command logged out."""
+    return bool(shell.get_variable("__has_logged_out"))
 
 
 async def plan_ssh(invocation: Invocation) -> int:

@@ -80,7 +80,6 @@ class Workspace:
         self._match_consoles_to_nodes()
         self._feed.refresh(session)
         shown = session.now if request.past is None else request.past * MILLISECOND
-        replay = playground.replay_progress
         catalogue = [LessonSummary(lesson.title, lesson.question) for lesson in self.lessons]
         # A page that has just been loaded must not repeat earlier downloads.
         effects = [] if cursor is None else self._outbox.effects
@@ -89,7 +88,7 @@ class Workspace:
             now=to_milliseconds(session.now),
             speed=session.speed,
             generation=playground.generation,
-            replayed=None if replay is None else replay.now / replay.end,
+            replayed=playground.replay_progress,
             violations=list_violations(session)[:_SHOWN_VIOLATIONS],
             timers=read_election_timers(session),
             nodes=read_node_details(session),
