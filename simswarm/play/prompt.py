@@ -299,6 +299,12 @@ class Prompt:
         )
 
 
+def is_blank(line: str) -> bool:
+    """Return True if a line is empty or only a comment."""
+    text = line.strip()
+    return not text or text.startswith("#")
+
+
 async def _read_nothing() -> bytes:
     return b""
 

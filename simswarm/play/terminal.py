@@ -11,7 +11,6 @@ from typing import NamedTuple, TextIO
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 
 from simswarm.files.userfiles import write_file
-from simswarm.play.command_lines import is_blank, split_commands
 from simswarm.play.completion import complete
 from simswarm.play.lessons import (
     Lesson,
@@ -22,7 +21,7 @@ from simswarm.play.lessons import (
 )
 from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
 from simswarm.play.program import NOT_FOUND, CommandError
-from simswarm.play.prompt import Prompt
+from simswarm.play.prompt import Prompt, is_blank
 from simswarm.serve.endpoints.simulation_control import list_violations
 from simswarm.swarm.base.errors import describe_os_error
 from simswarm.swarm.base.printable import printable
@@ -135,7 +134,7 @@ class Terminal:
 
 async def run_script(terminal: Terminal, lines: Iterable[str]) -> None:
     """Run every command of a script, and print each command's first line before its output."""
-    for command in split_commands(lines, terminal.prompt):
+    for command in _split_commands(lines, terminal.prompt):
         first_line = command.partition("\n")[0]
         terminal.write(f"{terminal.prompt.node}$ {first_line}\n")
         await terminal.run_command(command)
@@ -155,7 +154,7 @@ def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | No
         )
         while not terminal.prompt.has_logged_out:
             try:
-                command = next(split_commands(_read_typed_lines(terminal), terminal.prompt), None)
+                command = next(_split_commands(_read_typed_lines(terminal), terminal.prompt), None)
             except KeyboardInterrupt:
                 terminal.write("^C\n")
                 portal.call(terminal.prompt.interrupt)
@@ -167,6 +166,24 @@ def run_keyboard(terminal: Terminal, playground: Playground, lesson: Lesson | No
                 portal.call(terminal.prompt.interrupt)
             if command is not None:
                 _run_interruptibly(portal, terminal, command)
+
+
+def _split_commands(lines: Iterable[str], prompt: Prompt) -> Iterator[str]:
+    """Yield the commands in `lines`, without blank lines and comments between them.
+
+    A command is one line, plus the lines that a backslash, quote, loop or here-document needs.
+    Lines are read on demand, because each command may change how the prompt parses the next one.
+    """
+    command: list[str] = []
+    for line in lines:
+        if command or not is_blank(line):
+            command.append(line.rstrip("\r\n"))
+            text = "\n".join(command)
+            if prompt.is_complete(text):
+                command.clear()
+                yield text
+    if command:
+        yield "\n".join(command)
 
 
 def _read_typed_lines(terminal: Terminal) -> Iterator[str]:

@@ -11,7 +11,7 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.play.completion import complete
 from simswarm.play.playground import Playground
 from simswarm.play.program import INTERRUPTED
-from simswarm.play.prompt import Prompt
+from simswarm.play.prompt import Prompt, is_blank
 from simswarm.play.web.messages import (
     MAX_INPUT_LENGTH,
     CompletedInput,
@@ -80,8 +80,7 @@ class LineQueue:
         while self.lines:
             line = self.lines.popleft()
             self._transcript.append("input", line, self.label)
-            is_blank_or_comment = line.lstrip()[:1] in ("", "#")
-            if self._unfinished or not is_blank_or_comment:
+            if self._unfinished or not is_blank(line):
                 self._unfinished.append(line)
                 command = "\n".join(self._unfinished)
                 if self.prompt.is_complete(command):

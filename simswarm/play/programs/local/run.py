@@ -1,7 +1,7 @@
 """Implement `docker run`.
 
 The container exists only in its node's `Daemon`. The simulation sees only its ports, so it survives
-neither saving nor rewinding. `curl` reaches these ports through `ports.py`.
+neither saving nor rewinding. `curl` reaches these ports through `senders.py`.
 """
 
 from __future__ import annotations

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address
 from typing import Literal, Protocol
 
 from simswarm.play.program import Invocation
-from simswarm.play.programs.local.ports import find_publishing_container
+from simswarm.play.programs.local.daemon_client import DaemonClient
 from simswarm.scenario.model import actions
 from simswarm.serve.endpoints.container_dns import UnknownLookup
 from simswarm.serve.endpoints.network_views import get_endpoints
@@ -62,7 +62,7 @@ class NodeSender:
         node = source if host in _LOCAL_HOSTS else session.addresses.find_node(host)
         if node is None:
             return Outcome(error=UNKNOWN_HOST)
-        if publisher := await find_publishing_container(self.invocation, node, port):
+        if publisher := await _find_publishing_container(self.invocation, node, port):
             container, target = publisher
             return _connect_directly(node, container, container.config.name, target)
         return await session.send_request(
@@ -162,6 +162,28 @@ class TaskSender:
             and (config.slot or host.name == node)
         ]
         return f"{config.service}.{config.task if len(twins) > 1 else config.slot or node}"
+
+
+async def _find_publishing_container(
+    invocation: Invocation, node: str, port: int
+) -> tuple[Container, int] | None:
+    """Return the running container that publishes a TCP port on a node and belongs to no task.
+
+    The second value is the container's own port. Return None if there is no such container, or if
+    the current node can't reach `node`.
+    """
+    playground = invocation.playground
+    view = playground.session.runner.state
+    is_reachable = node == invocation.node or view.can_containers_communicate(invocation.node, node)
+    if not is_reachable or playground.engines.node(node) is None:
+        return None
+    client = DaemonClient(replace(invocation, node=node))
+    for summary in await client.call("GET /containers/json"):
+        container = client.find_container(summary["Id"]).state
+        for item in () if container.config.task else summary["Ports"] or ():
+            if (item.get("PublicPort"), item["Type"]) == (port, "tcp"):
+                return container, item["PrivatePort"]
+    return None
 
 
 def _connect_directly(node: str, container: Container, name: str, port: int) -> Outcome:
