@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from simswarm.cli.exits import VERDICTS, InvalidUsage, handle_errors
-from simswarm.cli.run import PREDICT, RunStoppedEarly, run_with_progress, save_and_report_run
+from simswarm.cli.run import PREDICT, SEED, RunStoppedEarly, run_with_progress, save_and_report_run
 from simswarm.cli.state import print_result, print_text
 
 
@@ -20,12 +20,7 @@ def demo(
         typer.Argument(metavar="NAME", help="The name of a built-in scenario; see --list."),
     ] = None,
     list: Annotated[bool, typer.Option("--list", help="List the built-in scenarios.")] = False,
-    seed: Annotated[
-        int | None,
-        typer.Option(
-            min=0, metavar="N", help="Use this random seed instead of the scenario's seed."
-        ),
-    ] = None,
+    seed: SEED = None,
     predict: PREDICT = False,
 ) -> None:
     """Run a built-in example scenario.

@@ -57,10 +57,6 @@ app = typer.Typer(
 )
 
 
-def _make_option_with_hidden_default(help: str, **settings: Any) -> Any:
-    return typer.Option(help=help, show_default=False, **settings)
-
-
 NODE = Annotated[
     str,
     typer.Argument(
@@ -76,22 +72,19 @@ MEMBERS = Annotated[
 
 SEEDS = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="N|A..B",
         help="Run N seeds, or seeds A to B. Default: 200, or unlimited with --cpu.",
     ),
 ]
 
 CPU = Annotated[
-    str | None,
-    _make_option_with_hidden_default(
-        metavar="DURATION", help="Stop after this much CPU time, such as 60s."
-    ),
+    str | None, typer.Option(metavar="DURATION", help="Stop after this much CPU time, such as 60s.")
 ]
 
 MAX_ELECTION_TIMEOUT = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="DURATION",
         help="The implementation's maximum election timeout. Default: 400ms, or 4s for Maelstrom.",
     ),
@@ -99,7 +92,7 @@ MAX_ELECTION_TIMEOUT = Annotated[
 
 NETWORK = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="tcp|datagrams",
         help="The network model. With tcp, messages are never duplicated or reordered.",
     ),
@@ -107,7 +100,7 @@ NETWORK = Annotated[
 
 CRASH = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="never|kill|power",
         help="The crashes to inject. kill preserves all writes; power adds power losses and "
         "disk failures.",
@@ -116,14 +109,14 @@ CRASH = Annotated[
 
 CLOCKS = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="steady|wrong", help="The clock model. With wrong, clocks drift and jump."
     ),
 ]
 
 OPS = Annotated[
     str | None,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="LIST",
         help="The operations that clients send, separated by commas: read,write,append,cas.",
     ),
@@ -131,28 +124,21 @@ OPS = Annotated[
 
 REPEAT = Annotated[
     bool | None,
-    _make_option_with_hidden_default(
-        help="Allow or forbid clients to retry commands that got no response."
-    ),
+    typer.Option(help="Allow or forbid clients to retry commands that got no response."),
 ]
 
 COMMANDS = Annotated[
-    int | None,
-    _make_option_with_hidden_default(
-        metavar="N", help="The approximate number of client commands per run."
-    ),
+    int | None, typer.Option(metavar="N", help="The approximate number of client commands per run.")
 ]
 
 IGNORE = Annotated[
     list[str] | None,
-    _make_option_with_hidden_default(
-        metavar="INVARIANT", help="Don't check this invariant. Repeatable."
-    ),
+    typer.Option(metavar="INVARIANT", help="Don't check this invariant. Repeatable."),
 ]
 
 EXTENSIONS = Annotated[
     str,
-    _make_option_with_hidden_default(
+    typer.Option(
         metavar="LIST",
         help="For Maelstrom programs: comma-separated packages whose C extensions are safe "
         "to load.",
