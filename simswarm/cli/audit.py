@@ -35,14 +35,7 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
-from simswarm.cli.variables import (
-    ENV,
-    ENV_FILE,
-    build_variable_overrides,
-    parse_variable_options,
-    redact_secret_options,
-    warn_of_unused_variables,
-)
+from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_secret_options
 from simswarm.files.userfiles import (
     OptionalOutput,
     check_outputs,
@@ -335,9 +328,12 @@ def _parse_stack_argument(text: str) -> StackArgument:
 
 
 def _warn_of_unused_env(env: Sequence[str] | None, new: AuditInput, old: AuditInput | None) -> None:
+    """Warn about each variable that `--env` sets and that no stack uses, as after a typo."""
     origins = (*new.origins, *(old.origins if old else ()))
     used = {name for origin in origins for name in origin.variables}
-    warn_of_unused_variables("--env", env, parse_variable_options(env, None).keys() - used)
+    for name in dict.fromkeys(word.partition("=")[0] for word in env or ()):
+        if name not in used:
+            warn(f"warning: --env {name} has no effect: the stack doesn't use this variable")
 
 
 def _inspect_images(audit_input: AuditInput) -> AuditInput:

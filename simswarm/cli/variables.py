@@ -8,14 +8,13 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from simswarm.cli.exits import InvalidUsage
-from simswarm.cli.state import warn
 
 ENV = Annotated[
     list[str] | None,
@@ -35,19 +34,6 @@ ENV_FILE = Annotated[
     ),
 ]
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
-
-
-def parse_variable_options(
-    assignments: Sequence[str] | None, files: Sequence[Path] | None
-) -> dict[str, str]:
-    """Return the variables set by `--env` and `--env-file`.
-
-    Later values override earlier ones, and `--env` takes precedence over files.
-    """
-    return {
-        setting.text: setting.value
-        for setting in build_variable_overrides(assignments, files).values()
-    }
 
 
 def build_variable_overrides(
@@ -78,15 +64,6 @@ def build_variable_overrides(
             raise InvalidUsage(f"--env {name}: not set in the environment; use {name}=VALUE")
         values[name] = FlagValue(value if equals else os.environ[name], "--env", name)
     return {f'env["{name}"]': flag_value for name, flag_value in values.items()}
-
-
-def warn_of_unused_variables(
-    option: str, assignments: Sequence[str] | None, unused: Collection[str]
-) -> None:
-    """Warn about each variable that `option` sets and that is in `unused`, as after a typo."""
-    for name in dict.fromkeys(word.partition("=")[0] for word in assignments or ()):
-        if name in unused:
-            warn(f"warning: {option} {name} has no effect: the stack doesn't use this variable")
 
 
 def redact_secret_options(
