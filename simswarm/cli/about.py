@@ -1,4 +1,4 @@
-"""`simswarm doctor` and `simswarm --version`: information about the installation."""
+"""`simswarm doctor`: information about the installation."""
 
 from __future__ import annotations
 
@@ -11,13 +11,6 @@ from typing import Any
 from simswarm import __version__
 from simswarm.cli.exits import handle_errors
 from simswarm.cli.state import print_json, put, state
-
-
-def print_version() -> None:
-    """Print the version and the model version."""
-    from simswarm.swarm.base.model_version import MODEL_VERSION
-
-    put(f"simswarm {__version__} (model version {MODEL_VERSION})")
 
 
 @handle_errors

@@ -17,7 +17,7 @@ from typer.main import get_command
 
 from simswarm.cli import exits
 from simswarm.cli.help import Command
-from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state, warn
+from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, put, state, warn
 from simswarm.scenario.shipped import list_shipped_scenarios
 
 GROUPS = {
@@ -130,9 +130,10 @@ app = typer.Typer(
 
 def _print_version_and_exit(is_requested: bool) -> None:
     if is_requested:
-        from simswarm.cli.about import print_version
+        from simswarm import __version__
+        from simswarm.swarm.base.model_version import MODEL_VERSION
 
-        print_version()
+        put(f"simswarm {__version__} (model version {MODEL_VERSION})")
         raise typer.Exit
 
 

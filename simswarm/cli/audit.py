@@ -22,6 +22,7 @@ from simswarm.cli.exits import (
 )
 from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import show_run_progress, show_spinner
+from simswarm.cli.run import format_options
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
@@ -220,9 +221,9 @@ def audit(
     threshold = Threshold(fail_on, is_strict=strict)
     audit_options = [
         *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
-        *_format_options({"--env-file": env_file, "--env": redact_secret_options(None, env)[1]}),
-        *_format_options({"--inspect-images": inspect_images}),
-        *_format_options({"--allow-outside-files": allow_outside_files}),
+        *format_options({"--env-file": env_file, "--env": redact_secret_options(None, env)[1]}),
+        *format_options({"--inspect-images": inspect_images}),
+        *format_options({"--allow-outside-files": allow_outside_files}),
         *_format_verdict_options(against, threshold),
     ]
     command = ["simswarm", "audit", *stacks, *audit_options] if stacks and fix is None else []
@@ -285,27 +286,15 @@ def _format_cluster_options(options: InputOptions, files: Sequence[Path]) -> lis
     from simswarm.analysis.audit.inputs.reading import is_scenario
 
     scenario = options.on or next(filter(is_scenario, files), None)
-    return _format_options({"--on": scenario, "--nodes": options.nodes})
+    return format_options({"--on": scenario, "--nodes": options.nodes})
 
 
 def _format_verdict_options(against: list[str] | None, threshold: Threshold) -> list[str]:
     """Return the options that decide which findings fail an audit, without the defaults."""
     fail_on = None if threshold.severity == "outage" else threshold.severity
-    return _format_options(
+    return format_options(
         {"--against": against, "--fail-on": fail_on, "--strict": threshold.is_strict}
     )
-
-
-def _format_options(values: Mapping[str, object]) -> list[str]:
-    """Return the command-line words for the options that are set. A list repeats its option."""
-    words = []
-    for option, value in values.items():
-        if value is True:
-            words.append(option)
-        elif value:
-            for item in value if isinstance(value, list) else [value]:
-                words += [option, str(item)]
-    return words
 
 
 def _parse_stack_argument(text: str) -> StackArgument:

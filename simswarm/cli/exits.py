@@ -109,21 +109,26 @@ def _install_not_saved_warning_printer() -> None:
     warnings.showwarning = show
 
 
-@contextlib.contextmanager
-def interrupt_on_sigterm() -> Iterator[None]:
+def interrupt_on_sigterm() -> contextlib.AbstractContextManager[None]:
     """Treat SIGTERM like Ctrl-C in this block."""
 
     def interrupt(number: int, frame: object) -> NoReturn:
         raise KeyboardInterrupt
 
+    return handle_signal(signal.SIGTERM, interrupt)
+
+
+@contextlib.contextmanager
+def handle_signal(number: int, handler: Callable[[int, Any], None]) -> Iterator[None]:
+    """Install a signal handler for this block, unless it runs outside the main thread."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    previous_handler = signal.signal(signal.SIGTERM, interrupt)
+    previous_handler = signal.signal(number, handler)
     try:
         yield
     finally:
-        signal.signal(signal.SIGTERM, previous_handler)
+        signal.signal(number, previous_handler)
 
 
 def _exit_with_error(error: Exception) -> NoReturn:

@@ -494,7 +494,7 @@ def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> str | None:
     except (FailedPrecondition, NotFound) as error:
         warn(*split_message(f"refused: {error.message}"))
         return error.message
-    processes = f"{ended.processes} {'process' if ended.processes == 1 else 'processes'}"
+    processes = plural(ended.processes, "process", "processes")
     containers = plural(ended.containers, "container")
     print_text(f"{folder.name}: {processes} and {containers} ended", wrap=False)
     if ended.warning:

@@ -238,7 +238,6 @@ def _plot_topology(source: Path) -> Drawing:
 def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import count_requests, open_bundle, translate_bundle_errors
     from simswarm.cli.run import parse_time_option
-    from simswarm.report.gossip_plots import plot_node_views, plot_propagation
     from simswarm.report.plots import PLOTS
 
     opened = open_bundle(str(bundle))
@@ -255,9 +254,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
         try:
             if seconds is None:
                 return PLOTS[kind](records, end)
-            return {"spread": plot_propagation, "views": plot_node_views}[kind](
-                records, end, seconds
-            )
+            return PLOTS[kind](records, end, at=seconds)
         except InvalidSpec as error:  # The run has nothing to show.
             raise InvalidUsage(f"{opened.path}: {error.message}") from error
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
@@ -19,6 +18,7 @@ from simswarm.cli.exits import (
     PlantedBugCrashed,
     RunCrashed,
     handle_errors,
+    handle_signal,
 )
 from simswarm.cli.latest import remember_run
 from simswarm.cli.progress import show_simulation_progress, show_spinner
@@ -211,14 +211,20 @@ def build_rerun_arguments(
     others: Mapping[str, object] = NO_OPTIONS,
 ) -> list[str]:
     """Return the arguments that repeat a run, without the values of secrets."""
-    words = [file]
     settings, variables = redact_secret_options(set, env)
     options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
-    for flag, value in options.items():
-        if value is None:
-            continue
-        for item in value if isinstance(value, list) else [value]:
-            words += [flag, str(item)]
+    return [file, *format_options(options)]
+
+
+def format_options(values: Mapping[str, object]) -> list[str]:
+    """Return the command-line words for the options that are set. A list repeats its option."""
+    words = []
+    for option, value in values.items():
+        if value is True:
+            words.append(option)
+        elif value:
+            for item in value if isinstance(value, list) else [value]:
+                words += [option, str(item)]
     return words
 
 
@@ -285,14 +291,8 @@ def defer_interrupts(progress: Progress) -> Iterator[Progress]:
             raise Interrupted
         progress(now, end)
 
-    if threading.current_thread() is not threading.main_thread():
+    with handle_signal(signal.SIGINT, on_signal):
         yield check_and_report
-        return
-    previous_handler = signal.signal(signal.SIGINT, on_signal)
-    try:
-        yield check_and_report
-    finally:
-        signal.signal(signal.SIGINT, previous_handler)
     if was_pressed:
         raise Interrupted
 

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.run import SEED, SET, parse_set_options
+from simswarm.cli.run import SEED, SET, build_overrides
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_json, print_status, put, state
-from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides
+from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import check_outputs, check_writable, register_input_files, write_file
 from simswarm.swarm.base.words import plural
 
@@ -122,7 +122,7 @@ def serve(
         socket, socket_dir, None if tcp is None else _parse_tcp_address(tcp), tls, names
     )
     factor = _parse_speed_option(speed)
-    changes = parse_set_options(set or []) | build_variable_overrides(env, env_file)
+    changes = build_overrides(set, env, env_file)
     changes |= {"cluster.formed": False} if no_swarm else {}
     scenario = load_served_scenario(file, changes | ({} if seed is None else {"seed": seed}))
     print_file_warnings(scenario.origin.file_warnings)  # also without --record: clients can save it
