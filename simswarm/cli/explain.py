@@ -120,8 +120,8 @@ def _explain_request(bundle: str, number: str, strategy: str | None) -> None:
 
 
 def _print_explanation(explanation: Explanation) -> None:
+    from simswarm.report.service_story import SHORT_ID_LENGTH
     from simswarm.report.task_path import format_task_path
-    from simswarm.report.task_path.follower import SHORT_ID_LENGTH
 
     where = f" on {explanation.node}" if explanation.node else ""
     print_text(

@@ -26,6 +26,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any
 
+from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.ending_story import EndingNarrator
 from simswarm.report.history import FaultSpan, RunHistory
 from simswarm.report.left_data import LeftBehindDataFinder
@@ -666,20 +667,15 @@ class Story:
         if joins:
             self._members[raft_id] = subject
             self._raft_groups[subject] = self._raft_groups.get(record.node)
+            text = f"{subject} joins the Raft group: {plural(len(self._members), 'manager')}"
+            if namesakes:
+                text += f", including the old {subject}, which still counts for the quorum"
         else:
             self._members.pop(raft_id, None)
-        if self._up:
-            managers = plural(len(self._members), "manager")
-            change = (
-                f"joins the Raft group: {managers}"
-                if joins
-                else f"leaves the Raft group: {managers} left"
-            )
-            if joins and namesakes:
-                change += f", including the old {subject}, which still counts for the quorum"
-            elif any(id > raft_id for id in namesakes):
+            if any(id > raft_id for id in namesakes):
                 subject = f"the old {subject}"
-            self._add_line(record.t_ns, f"{subject} {change}")
+            text = f"{subject} leaves the Raft group: {plural(len(self._members), 'manager')} left"
+        self._add_line(record.t_ns, text)
 
     def _on_forced_new_cluster(self, record: TraceRecord) -> None:
         """Report that a manager forced a new cluster, and how many committed changes are lost."""
@@ -750,7 +746,7 @@ def find_lines_to_predict(lines: Sequence[Line], records: Iterable[TraceRecord])
 def truncate_to_one_line(text: str) -> str:
     """Return the first line of a string, truncated to 90 characters."""
     first = " ".join(text.split("\n", 1)[0].split())
-    return first if len(first) <= 90 else first[:89] + "…"
+    return truncate_with_ellipsis(first, 90)
 
 
 def format_span(duration: Duration) -> str:

@@ -313,11 +313,9 @@ def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[Expo
             for key in [key for key in held if key[1] == node]:
                 close(key, t)
         elif object_type in ("secret", "config"):
-            name = (
-                f"{record.get(object_type)}"
-                if object_type == "secret"
-                else f"{record.get(object_type)} (config)"
-            )
+            name = str(record.get(object_type))
+            if object_type == "config":
+                name += " (config)"
             if step == "delivered":
                 held.setdefault((name, node), (t, record.get("service")))
             elif (name, node) in held:

@@ -4,7 +4,7 @@ trace ──> follower.py ──> path.py: steps, with time and decision ──>
              └── context.py: the requests, nodes and leaders that explain the steps
 """
 
-from simswarm.report.task_path.follower import SHORT_ID_LENGTH, TaskPaths
+from simswarm.report.task_path.follower import TaskPaths
 from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
 from simswarm.report.task_path.text import (
     describe_step,
@@ -15,7 +15,6 @@ from simswarm.report.task_path.text import (
 
 __all__ = [
     "COMPONENTS",
-    "SHORT_ID_LENGTH",
     "Component",
     "Progress",
     "Step",

@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.history import RunHistory
 from simswarm.report.task_path.path import Step, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
@@ -51,8 +52,7 @@ class SpecChange:
         elif len(self.calls) == 1:
             call = self.calls[0]
             request = " ".join(_HOST_FLAG.sub("", call.get("method")).split())
-            if len(request) > _MAX_REQUEST_LENGTH:
-                request = f"{request[: _MAX_REQUEST_LENGTH - 1]}…"
+            request = truncate_with_ellipsis(request, _MAX_REQUEST_LENGTH)
             forwarded = "" if call.node == record.node else f", forwarded by {call.node},"
             text = f"accepted `{request}`{forwarded} and {text}"
         return Step(record.t_ns, "API", "done", record.node, text)

@@ -12,19 +12,17 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from simswarm.report.memory_story import describe_oom_kill
-from simswarm.report.service_story import describe_overload
+from simswarm.report.service_story import SHORT_ID_LENGTH, describe_overload
 from simswarm.report.story import describe_crash, format_span
 from simswarm.report.task_path.context import SwarmContext
 from simswarm.report.task_path.outdated import describe_forgotten_task
-from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Step, TaskPath
+from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Status, Step, TaskPath
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
-SHORT_ID_LENGTH = 12
-"""The length of a task's id in the output of `docker service ps`."""
 _MIN_ID_PREFIX = 4
 """A shorter reference is more likely to be a mistyped name than the beginning of an id."""
 _MAX_LISTED_NAMES = 30
@@ -359,7 +357,7 @@ def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text:
 def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
     """Add the step in which a task became running or ended, for the component that decided it."""
     error = f": {record.get('error')}" if record.get("error") else ""
-    has_failed = path.state in ("failed", "rejected", "orphaned")
+    status: Status = "failed" if path.state in ("failed", "rejected", "orphaned") else "done"
     component: Component
     if "enforcer" in record.get("message"):
         component = "orchestrator"
@@ -370,14 +368,10 @@ def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
         return
     else:
         text = f"reported the state {path.state}{error}"
-        path.advance(
-            Step(record.t_ns, "executor", "failed" if has_failed else "done", path.node, text)
-        )
+        path.advance(Step(record.t_ns, "executor", status, path.node, text))
         return
     text = f"set the state to {path.state}{error}"
-    path.steps.append(
-        Step(record.t_ns, component, "failed" if has_failed else "done", record.node, text)
-    )
+    path.steps.append(Step(record.t_ns, component, status, record.node, text))
 
 
 def _get_slot_key(path: TaskPath) -> _SlotKey:

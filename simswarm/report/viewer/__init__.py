@@ -16,14 +16,7 @@ from simswarm.report.viewer.protocol import build_protocol_page
 from simswarm.report.viewer.raft_trace import build_raft_page
 from simswarm.report.viewer.recording import Recording
 from simswarm.report.viewer.run_data import RunDataBuilder
-from simswarm.report.viewer.steps import (
-    DOWN,
-    NodeState,
-    SentMessage,
-    Step,
-    describe_state_changes,
-    find_key_steps,
-)
+from simswarm.report.viewer.steps import DOWN, NodeState, SentMessage, Step
 from simswarm.report.viewer.swarm import build_swarm_page
 
 __all__ = [
@@ -40,6 +33,4 @@ __all__ = [
     "build_protocol_page",
     "build_raft_page",
     "build_swarm_page",
-    "describe_state_changes",
-    "find_key_steps",
 ]

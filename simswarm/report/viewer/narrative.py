@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 
+from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.viewer.steps import DOWN, NodeState, Step, describe_state_changes
 
 MAX_MILESTONES = 21
@@ -49,7 +50,7 @@ def narrate(transcript: Transcript, entry: int | None, values: Sequence[str]) ->
         "in the end",
         *_format_final_states(transcript),
     ):
-        yield line if len(line) <= MAX_WIDTH else line[: MAX_WIDTH - 1] + "…"
+        yield truncate_with_ellipsis(line, MAX_WIDTH)
 
 
 def _format_steps(

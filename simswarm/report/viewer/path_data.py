@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simswarm.report.task_path import SHORT_ID_LENGTH, Progress, Step, TaskPaths, describe_step
+from simswarm.report.service_story import SHORT_ID_LENGTH
+from simswarm.report.task_path import Progress, Step, TaskPaths, describe_step
 from simswarm.swarm.base.time import MILLISECOND
 
 MAX_PATHS = 500

@@ -90,12 +90,10 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             )
             for send in sends
         )
-        received = first.get("id") if first.kind == "net.delivered" else None
-        text = (
-            _format_message(first)
-            if first.kind == "net.delivered"
-            else _describe_step_trigger(before, after, group)
-        )
+        if first.kind == "net.delivered":
+            received, text = first.get("id"), _format_message(first)
+        else:
+            received, text = None, _describe_step_trigger(before, after, group)
         notable = any(record.get("message", None) in _VOTES for record in group)
         state = None if after is before else after
         steps.append(Step(first.t_ns, node, text, state, received, sent, notable=notable))

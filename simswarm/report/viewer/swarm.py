@@ -95,14 +95,13 @@ def _build_failure_lines(run: Recording) -> list[Line]:
 
     The line has the time of the failure, which may be earlier than that of its trace record.
     """
+    outcomes = run.result.get("expectations", ())
     times = {
         outcome["name"]: round(outcome["at"] * 1e9)
-        for outcome in run.result.get("expectations", ())
+        for outcome in outcomes
         if outcome["at"] is not None
     }
-    messages = {
-        outcome["name"]: outcome["message"] for outcome in run.result.get("expectations", ())
-    }
+    messages = {outcome["name"]: outcome["message"] for outcome in outcomes}
     lines = []
     for record in run.records:
         if record.kind == "expect" and record.get("verdict") == "fail":

@@ -7,7 +7,8 @@ from collections import Counter
 import pytest
 
 import simswarm
-from simswarm.report.viewer import (
+from simswarm.report.viewer.raft_trace import extract_raft_steps
+from simswarm.report.viewer.steps import (
     DOWN,
     NodeState,
     SentMessage,
@@ -15,7 +16,6 @@ from simswarm.report.viewer import (
     describe_state_changes,
     find_key_steps,
 )
-from simswarm.report.viewer.raft_trace import extract_raft_steps
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import SECOND
