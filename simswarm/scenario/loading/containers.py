@@ -15,8 +15,11 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.loading.placement import format_setting_hint
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.agent.container import build_container_config, find_mount_error, get_mount_path
-from simswarm.swarm.base.engine import ContainerFile
+from simswarm.swarm.agent.container import (
+    build_container_config,
+    build_empty_files,
+    find_mount_error,
+)
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import node_matches
 from simswarm.swarm.model.networks import Attachment
@@ -60,7 +63,7 @@ class RefusedSetting(NamedTuple):
 
 def lint_containers(stack: LoadedStack, scenario: Scenario | None) -> Iterator[Problem]:
     """Yield a warning for each setting that prevents a service from running on any node."""
-    if any(problem.is_error for problem in stack.problems):
+    if stack.has_errors:
         return  # it isn't deployed
     for spec in stack.services:
         for key, message, hint in find_refused_settings(spec, scenario):
@@ -108,14 +111,9 @@ def _find_engine_errors(spec: ServiceSpec, machine: Machine) -> dict[str, str]:
     """Return the errors that a node's engine would report for a service, one per setting."""
     if error := find_mount_error(spec.task.container, machine.node):
         return {"volumes": error}
-    container = spec.task.container
-    paths = [(get_mount_path("secret", secret), secret) for secret in container.secrets]
-    paths += [(get_mount_path("config", reference), reference) for reference in container.configs]
-    files = tuple(
-        ContainerFile(path, b"", reference.uid, reference.gid) for path, reference in paths
-    )
+    task = _build_sample_task(spec)
     try:
-        config = build_container_config(_build_sample_task(spec), machine.node, files)
+        config = build_container_config(task, machine.node, build_empty_files(task))
     except InvalidSpec:
         return {}  # a wrong template is an error already, and only a run assigns cluster volumes
     errors: dict[str, str] = {}

@@ -27,7 +27,7 @@ _EXCLUDES_MANAGERS = re.compile(r"node\.role\s*(==\s*worker|!=\s*manager)", re.I
 
 def lint_known_programs(stack: LoadedStack, scenario: Scenario | None) -> Iterator[Problem]:
     """Yield the warnings that follow from the facts about a stack's images."""
-    if any(problem.is_error for problem in stack.problems):
+    if stack.has_errors:
         return  # it isn't deployed
     earlier: list[tuple[ServiceSpec, ServiceData]] = []
     for spec in stack.services:

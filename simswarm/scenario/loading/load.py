@@ -81,22 +81,13 @@ from simswarm.scenario.text.settings import (
     set_value_at_path,
     split_path,
 )
-from simswarm.scenario.text.translate import Translator
+from simswarm.scenario.text.translate import Translator, list_valid_keys
 from simswarm.scenario.unset_variables import FillVariables
 
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
-_KNOWN_EXTENSIONS = (
-    "x-assumed",
-    "x-trace",
-    "x-inference-limit",
-    "x-live",
-    "x-mutant",
-    "x-hunt",
-    "x-digest",
-    "x-model-version",
-)
+_KNOWN_EXTENSIONS = [key for key in list_valid_keys(Scenario, ()) if key.startswith("x-")]
 """The `x-` keys that simswarm interprets. Other `x-` keys are the author's notes, and are ignored.
 """
 _VERBS_THAT_ADD_NAMES = filter_action_keys(lambda action: "names" in action.involves)
@@ -211,14 +202,10 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
         text, file = read_text(source)
         # the YAML of a stack file need not be valid in a scenario
         document = None if looks_like_stack(text) else Document(text, file)
-        if document is None or _is_stack(document.data):
-            return merge_repeated_warnings(
-                sort_problems(
-                    _check_stack([(text, file)], NamedFiles.for_source(source), set or {})
-                )
-            )
     except ScenarioErrors as errors:
         return sort_problems(errors.problems)
+    if document is None or _is_stack(document.data):
+        return check_merged_stacks([source], set or {})
     reading, problems = _Loader(document, NamedFiles.for_source(source), as_written=True).run(
         set or {}
     )
@@ -228,7 +215,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
     return merge_repeated_warnings(sort_problems(problems))
 
 
-def check_merged_stacks(files: Sequence[FilePath], set: Settings) -> list[Problem]:
+def check_merged_stacks(files: Sequence[str | FilePath], set: Settings) -> list[Problem]:
     """Return every error and warning about stack files that are deployed together."""
     try:
         problems = _check_stack(list(map(read_text, files)), NamedFiles.for_source(files[0]), set)

@@ -17,9 +17,6 @@ from typing import Any, NamedTuple
 from pydantic_core import PydanticCustomError
 
 from simswarm.docker.client import UsageError, parse
-from simswarm.docker.client.commands.service import CreateCommand
-from simswarm.docker.client.commands.stack import DeployCommand
-from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.docker.wording import reword_for_versions
 from simswarm.files.problems import Place, Problem, did_you_mean
 from simswarm.files.yamltext import Path
@@ -95,22 +92,9 @@ def collect_names(scenario: Scenario) -> Names:
     zones = [machine.zone for machine in machines if machine.zone is not None]
     return Names(
         nodes=tuple(dict.fromkeys([machine.name for machine in machines] + joined)),
-        services=tuple(dict.fromkeys(_list_service_names(scenario))),
+        services=tuple(Services(scenario).by_name),
         zones=tuple(dict.fromkeys(zones)),
     )
-
-
-def _list_service_names(scenario: Scenario) -> Iterator[str]:
-    yield from (spec.name for spec in scenario.services)
-    for event in scenario.events:
-        match event.action:
-            case actions.Deploy(name=prefix, stack=stack):
-                for spec in stack.services:
-                    yield spec.name if prefix is None else add_stack_prefix(prefix, spec.name)
-            case actions.Docker(parsed=(_, CreateCommand(spec=spec))) if spec.name:
-                yield spec.name
-            case actions.Docker(parsed=(_, DeployCommand(stack=prefix)), stack=content) if content:
-                yield from (add_stack_prefix(prefix, spec.name) for spec in content.services)
 
 
 def find_flows_to_service(scenario: Scenario, service: str | None) -> dict[str, Flow]:
@@ -280,7 +264,7 @@ class _ReferenceChecker:
                 self._check_can_be_healed(event.action.event, (*path, "heal"))
 
     def _check_can_be_healed(self, id: str, path: Path) -> None:
-        named = next((event for event in self._reading.scenario.events if event.id == id), None)
+        named = self._reading.scenario.event(id)
         if named is None or isinstance(named.action, actions.Partition | actions.LinkFault):
             return
         if named.verb == "note":
