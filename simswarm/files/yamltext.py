@@ -98,7 +98,15 @@ class Document:
         return self._lines[0]
 
     def _parse(self, text: str) -> Node | None:
-        return _parse_root_node(text, self)
+        try:
+            return parse_single_document(text)
+        except MarkedYAMLError as error:
+            raise ScenarioErrors([_convert_syntax_error(error, self)]) from None
+        except ReaderError as error:
+            before = text[: error.position]
+            place = Place(self.file, before.count("\n") + 1, len(before) - before.rfind("\n"))
+            message = f"the character #x{error.character:04x} is not allowed in YAML"
+            raise ScenarioErrors([self.problem("E001", message, place)]) from None
 
     def problem(
         self,
@@ -378,18 +386,6 @@ def _check_size(text: str, document: Document) -> None:
     else:
         return
     raise ScenarioErrors([document.problem("E005", message, Place(document.file, 1, 1), hint)])
-
-
-def _parse_root_node(text: str, document: Document) -> Node | None:
-    try:
-        return parse_single_document(text)
-    except MarkedYAMLError as error:
-        raise ScenarioErrors([_convert_syntax_error(error, document)]) from None
-    except ReaderError as error:
-        before = text[: error.position]
-        place = Place(document.file, before.count("\n") + 1, len(before) - before.rfind("\n"))
-        message = f"the character #x{error.character:04x} is not allowed in YAML"
-        raise ScenarioErrors([document.problem("E001", message, place)]) from None
 
 
 def _convert_syntax_error(error: MarkedYAMLError, document: Document) -> Problem:

@@ -136,12 +136,6 @@ class Poller(NamedTuple):
             api_refusal=_explain_api_refusal(provider, self.engine),
         )
 
-    def describe_missing_socket(self) -> str:
-        """Return a warning if the service's initial spec can't reach Docker, or an empty string."""
-        if self.configure(self.service.spec).reaches_docker:
-            return ""
-        return f"'{self.service.name}' can't reach Docker: it mounts no Docker socket"
-
 
 def _explain_api_refusal(provider: Provider, engine: str) -> str | None:
     api = get_default_api(engine)

@@ -81,9 +81,7 @@ class _LeafExpression:
         self.source, self.offset, self.paths = source, offset, paths
         normalized = _normalize_images(source)
         self._program = cel.compile(normalized)
-        self._read = _find_paths(
-            [token for token in _tokenize(normalized) if token.kind != "space"]
-        )
+        self._read = _find_paths(_tokenize(normalized))
         self._last_variables: dict[str, Any] | None = None
         self._result = False
 
@@ -105,8 +103,7 @@ class _LeafExpression:
 
     def check(self, variables: dict[str, Any]) -> None:
         """Raise an error if the expression is too expensive, or isn't boolean for sample values."""
-        tokens = [token for token in _tokenize(self.source) if token.kind != "space"]
-        if estimate_evaluation_steps(tokens, variables) > MAX_STEPS:
+        if estimate_evaluation_steps(_tokenize(self.source), variables) > MAX_STEPS:
             raise invalid(
                 "E143",
                 "the condition is too expensive to evaluate: nested macros multiply the cost",
@@ -152,7 +149,7 @@ class Condition:
         if len(source) > MAX_LENGTH:
             raise invalid("E140", f"a condition may have at most {MAX_LENGTH} characters")
         _check_syntax(source)
-        self.tokens = tuple(token for token in _tokenize(source) if token.kind != "space")
+        self.tokens = tuple(_tokenize(source))
         self._leaves: list[_LeafExpression] = []
         self._holds = self._compile_predicate(self.tokens)
         self.paths = tuple(path for leaf in self._leaves for path in leaf.paths)
@@ -254,9 +251,9 @@ def _rephrase_syntax_error(text: str) -> str:
 
 
 def _tokenize(source: str) -> list[Token]:
-    return [
-        Token(str(match.lastgroup), match[0], match.start()) for match in _TOKEN.finditer(source)
-    ]
+    """Return the tokens of an expression, without white space and comments."""
+    matches = (match for match in _TOKEN.finditer(source) if match.lastgroup != "space")
+    return [Token(str(match.lastgroup), match[0], match.start()) for match in matches]
 
 
 def _split_at_operator(tokens: Sequence[Token], sign: str) -> list[Sequence[Token]]:

@@ -161,14 +161,12 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
 def find_stack_variable_uses(sources: Sequence[Source]) -> list[VariableUse]:
     """Return the uses of variables in a stack's files, or [] if its locked form is malformed."""
     try:
-        stack_contents = [file.content for file in _extract_compose_files(sources)[0]]
+        files, _ = _extract_compose_files(sources)
     except StackRefusal:
         return []
     contents = [
-        content_or_document.data
-        if isinstance(content_or_document, StackDocument)
-        else content_or_document
-        for content_or_document in stack_contents
+        file.content.data if isinstance(file.content, StackDocument) else file.content
+        for file in files
     ]
     return [use for content in contents for use in find_variable_uses(content)]
 

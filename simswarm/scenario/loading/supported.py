@@ -106,9 +106,5 @@ def _find_unsupported_in_command(path: Path, line: str) -> Iterator[tuple[str, P
         return  # reported by references.py
     else:
         if isinstance(command, FollowableCommand) and command.non_termination_reason is not None:
-            yield (
-                "304",
-                path,
-                command.non_termination_reason.text,
-                command.non_termination_reason.hint,
-            )
+            reason = command.non_termination_reason
+            yield "304", path, reason.text, reason.hint

@@ -103,7 +103,8 @@ def list_traefik_mistakes(
         if written.is_polling:
             poller = Poller(service, written, services.socket_proxies, services.engine)
             polling = poller.configure(service.spec)
-            if message := poller.describe_missing_socket():
+            if not polling.reaches_docker:
+                message = f"'{service.name}' can't reach Docker: it mounts no Docker socket"
                 yield TraefikMistake("W242", service, ("volumes",), message, SOCKET_HINT, service)
             # The backends' own mistakes are reported even if Traefik can't reach Docker.
             working = polling._replace(reaches_docker=True, api_refusal=None)

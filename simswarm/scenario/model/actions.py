@@ -14,7 +14,7 @@ import re
 import zlib
 from collections.abc import Mapping, Sized
 from dataclasses import dataclass
-from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
+from typing import Annotated, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
 from pydantic_core import CoreSchema
@@ -372,11 +372,10 @@ class Label(FrozenModel):
             raise invalid(
                 "E103", f"expected labels, found {describe_value(labels)}", "such as {disk: ssd}"
             )
-        return {
-            "target": target,
-            "add": {key: value for key, value in labels.items() if value is not None},
-            **_build_remove_field([key for key, value in labels.items() if value is None]),
-        }
+        added = {key: value for key, value in labels.items() if value is not None}
+        if removed := [key for key, value in labels.items() if value is None]:
+            return {"target": target, "add": added, "remove": removed}
+        return {"target": target, "add": added}
 
     @model_validator(mode="after")
     def _check_has_effect(self) -> Self:
@@ -384,10 +383,6 @@ class Label(FrozenModel):
             hint = "other labels are unchanged; to remove one, write label: {w1: {disk: null}}"
             raise invalid("E102", "'label' needs a label to add or remove", hint)
         return self
-
-
-def _build_remove_field(keys: list[Any]) -> dict[str, Any]:
-    return {"remove": keys} if keys else {}
 
 
 class Promote(NodeAction):

@@ -113,11 +113,6 @@ def format_mapping(scenario: Mapping[str, Any]) -> str:
     return json.dumps(simplify(scenario, TEXT_NAME), indent=2, ensure_ascii=False)
 
 
-def get_base_directory(source: str | FilePath) -> FilePath:
-    """Return the directory that paths in a scenario are relative to."""
-    return FilePath() if is_text(source) else FilePath(source).parent
-
-
 class UnreadableFileError(Exception):
     """Raised when a file can't be read; `reason` is the message for the user."""
 
@@ -219,7 +214,8 @@ class NamedFiles:
     ) -> NamedFiles:
         """Create a reader that resolves paths relative to the given scenario source."""
         scenario = None if is_text(source) else FilePath(source)
-        return cls(get_base_directory(source), scenario, confinement, search_paths)
+        folder = FilePath() if scenario is None else scenario.parent
+        return cls(folder, scenario, confinement, search_paths)
 
     def read(self, name: str, kept: Kept, max_bytes: int, base: FilePath | None = None) -> bytes:
         """Return the first `max_bytes` bytes of a file, and warn if the file appears to be private.
@@ -288,7 +284,7 @@ class NamedFiles:
         """Read a referenced file as text, with the same privacy warnings as `read`.
 
         Raises:
-            Unreadable: The file is missing, not a regular file, too large, or not text.
+            UnreadableFileError: The file is missing, not a regular file, too large, or not text.
         """
         path = (base or self.folder or FilePath()) / name
         try:
