@@ -10,7 +10,6 @@ The swarm objects are created from this data in `docker/compose/stacks.py`.
 from __future__ import annotations
 
 import base64
-import binascii
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -299,5 +298,5 @@ def restore_locked_data(payload: Payload) -> SecretOrConfigData:
         return SecretOrConfigData(known, payload)
     try:
         return SecretOrConfigData(base64.b64decode(payload.base64, validate=True), payload)
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise PayloadReadError("the payload is not valid base64") from None

@@ -464,12 +464,11 @@ FRAME_LIMIT = 16 * 2**20
 
 
 def _read_request(value: object) -> Value:
-    if not isinstance(value, Value):
-        try:
-            packed = base64.b64decode(str(value), validate=True)
-            value = codec.decode(zlib.decompressobj().decompress(packed, FRAME_LIMIT))
-        except (ValueError, zlib.error, RemoteProtocolError):
-            value = None
+    try:
+        packed = base64.b64decode(str(value), validate=True)
+        value = codec.decode(zlib.decompressobj().decompress(packed, FRAME_LIMIT))
+    except (ValueError, zlib.error, RemoteProtocolError):
+        value = None
     if isinstance(value, control.Request | control.LocalRequest):
         return value
     hint = "only simswarm serve --record writes requests; use docker: COMMAND instead"

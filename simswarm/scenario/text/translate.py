@@ -147,8 +147,6 @@ class Translator:
                 f"expected a list, found {describe_value(value)}",
                 "enclose the value in [ ]",
             )
-        if kind == "too_short":
-            return "E103", "expected at least one item", ""
         return "E103", f"{describe_value(value)} has the wrong type for this key", ""
 
 
