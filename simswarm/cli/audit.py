@@ -361,9 +361,8 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
             write_file(path, content, private=True)
         return folder / SCENARIO_FILE
 
-    return save_with_fallback(
-        "the copy of the swarm", out, save
-    ), copy.locate_single_task_services()
+    scenario = save_with_fallback("the copy of the swarm", out, save)
+    return scenario, copy.locate_single_task_services()
 
 
 def _compute_stack_hash(
@@ -384,11 +383,8 @@ def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
     from simswarm.analysis.audit.output.saving import require_replaceable
 
-    folder, overrides, save = (
-        outputs.folder,
-        [file.path for file in outputs.overrides],
-        outputs.page,
-    )
+    folder, save = outputs.folder, outputs.page
+    overrides = [file.path for file in outputs.overrides]
     for fix in (*overrides, None):
         check_outputs({"--fix": fix, "--save": save}, folder.parent)
     for description, path in (*(("the fixes", path) for path in overrides), ("the page", save)):

@@ -62,12 +62,10 @@ def _print_comparison(comparison: dict[str, Any]) -> None:
     rows += [(f"{to} failed requests", pair) for to, pair in comparison["failed_requests"].items()]
     width = max(len(name) for name, _ in rows)
     for name, (a, b) in rows:
-        mark, values = (
-            (" ", _format_value(a))
-            if a == b
-            else ("*", f"{_format_value(a)} -> {_format_value(b)}")
-        )
-        put(f"{mark} {name:<{width}}  {values}")
+        if a == b:
+            put(f"  {name:<{width}}  {_format_value(a)}")
+        else:
+            put(f"* {name:<{width}}  {_format_value(a)} -> {_format_value(b)}")
 
 
 def _format_expectation(verdict: str | None, measured: object, is_partial: bool | None) -> str:

@@ -465,11 +465,9 @@ def _report_search_results(
     if state.format != "text":
         rows = []
         for counterexample, path in counterexamples:
-            page = (
-                None
-                if path is None
-                else save_page(rerun_counterexample(counterexample, path), path)
-            )
+            page = None
+            if path is not None:
+                page = save_page(rerun_counterexample(counterexample, path), path)
             rows.append(
                 encode_counterexample(counterexample, path) | {"page": str(page) if page else None}
             )

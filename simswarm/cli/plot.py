@@ -26,10 +26,8 @@ if TYPE_CHECKING:
     from simswarm.swarm.base.trace import TraceRecord
 
 GOSSIP_KINDS = ("spread", "views", "stale")
-SWEEP_KINDS, RUN_KINDS = (
-    ("ecdf", "band"),
-    ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS),
-)
+SWEEP_KINDS = ("ecdf", "band")
+RUN_KINDS = ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS)
 
 SOURCE = Annotated[
     Path,

@@ -179,11 +179,9 @@ def _suggest_sweep(finished_run: Run, arguments: Sequence[str]) -> str | None:
 
 def get_exit_code(finished_run: Run) -> int:
     """Return the exit code of a finished run."""
-    return (
-        NOT_DETERMINISTIC
-        if finished_run._misses_recorded_digest
-        else VERDICTS[finished_run.verdict]
-    )
+    if finished_run._misses_recorded_digest:
+        return NOT_DETERMINISTIC
+    return VERDICTS[finished_run.verdict]
 
 
 def _verify_in_second_process(finished_run: Run) -> Difference | None:

@@ -244,15 +244,11 @@ def _collect_outcomes(run: Run) -> Iterator[Outcome]:
     from simswarm.files.problems import Place
     from simswarm.report.pipeline import Outcome
 
+    file = run.scenario.file
     for expectation in run.expectations:
-        place = (
-            Place(run.scenario.file, expectation.line, 1)
-            if expectation.line and run.scenario.file
-            else None
-        )
+        place = Place(file, expectation.line, 1) if expectation.line and file else None
         yield Outcome(expectation.name, STATUSES[expectation.verdict], expectation.message, place)
     for premise in run.unmet_premises:
-        file = run.scenario.file
         place = Place(file, premise.line, 1) if premise.line and file else None
         yield Outcome(premise.name, "undecided", premise.advice, place)
     for invariant in run.invariants:

@@ -64,15 +64,11 @@ def format_github_annotations(outcomes: Sequence[Outcome]) -> Iterator[str]:
     """Yield a GitHub Actions annotation for each failure, undecided result and warning."""
     for outcome in outcomes:
         if outcome.status in _LEVELS:
-            place = (
-                {}
-                if outcome.place is None
-                else {"file": outcome.place.file, "line": outcome.place.line}
-            )
-            pairs = (
-                f"{key}={_escape_github_property(value)}"
-                for key, value in (place | {"title": outcome.name}).items()
-            )
+            properties: dict[str, object] = {}
+            if outcome.place is not None:
+                properties = {"file": outcome.place.file, "line": outcome.place.line}
+            properties["title"] = outcome.name
+            pairs = (f"{key}={_escape_github_property(value)}" for key, value in properties.items())
             escaped_message = _escape_github_message(outcome.message)
             yield f"::{_LEVELS[outcome.status]} {','.join(pairs)}::{escaped_message}"
 

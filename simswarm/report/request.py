@@ -137,10 +137,8 @@ def _format_cause_time(history: RunHistory, call: TraceRecord, added: TraceRecor
             node = call.node if culprit == "entry_down" else call.get("target")
             ended = round((call.get("sent") + call.get("duration")) * SECOND)
             for fault in reversed(history.faults):
-                if (fault.record.kind, fault.record.node) == (
-                    "process.crash",
-                    node,
-                ) and fault.start <= ended:
+                is_crash = fault.record.kind == "process.crash"
+                if is_crash and fault.record.node == node and fault.start <= ended:
                     return f" (since {fault.start / SECOND:.1f} s)"
         case "ended" if container is not None and container.end is not None:
             return f" (since {container.end / SECOND:.1f} s)"

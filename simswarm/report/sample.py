@@ -133,9 +133,9 @@ class Sample(Value, frozen=True):
         least = -inf if min(self.reached, default=0) < 0 else 0.0
         earliest = [least, *sorted(self.reached + self.waited)]
         latest = [inf] * (1 + len(self.waited)) + sorted(self.reached, reverse=True)
-        return earliest[_find_confidence_rank(self.size, share, risk)], latest[
-            _find_confidence_rank(self.size, 1 - share, risk)
-        ]
+        low = earliest[_find_confidence_rank(self.size, share, risk)]
+        high = latest[_find_confidence_rank(self.size, 1 - share, risk)]
+        return low, high
 
     @property
     def summary(self) -> str:

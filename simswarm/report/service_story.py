@@ -396,10 +396,8 @@ class ServiceNarrator:
 
     def on_removed(self, record: TraceRecord) -> None:
         """Process the deletion of a task."""
-        service, id = (
-            self._get_service_state(str(record.get("service", ""))),
-            str(record.get("task")),
-        )
+        service = self._get_service_state(str(record.get("service", "")))
+        id = str(record.get("task"))
         self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
@@ -613,10 +611,8 @@ class ServiceNarrator:
         reason = reason or (
             f"exit {code}" if code is not None else str(record.get("message") or "")
         )
-        unhealthy, need = (
-            self._unhealthy.get(record.get("task")),
-            self._needs.get(record.get("task")),
-        )
+        unhealthy = self._unhealthy.get(record.get("task"))
+        need = self._needs.get(record.get("task"))
         if unhealthy and (state == "complete" or not was_replaced):
             sentence = f"{name} {unhealthy}"
         elif need is not None and need.get("effect") == "exit" and code == 1:

@@ -112,10 +112,8 @@ class FaultyLinks:
         if record.get("fault") is not None:
             self._faults.pop(record.get("fault"), None)
             return
-        healed, across = (
-            frozenset(record.get("targets")),
-            _map_nodes_to_other_groups(record.get("groups", ())),
-        )
+        healed = frozenset(record.get("targets"))
+        across = _map_nodes_to_other_groups(record.get("groups", ()))
         for fault in self._faults.values():
             for name, others in list(fault.peers.items()):
                 if across:

@@ -129,11 +129,8 @@ def make_page(
     `data` is embedded for the page's JavaScript. The `plain` lines are shown if JavaScript is
     disabled.
     """
-    script, style, policy = (
-        _read_asset("page.js"),
-        _read_asset("page.css"),
-        build_content_security_policy(),
-    )
+    script, style = _read_asset("page.js"), _read_asset("page.css")
+    policy = build_content_security_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)
     fallback = _render_list(map(escape_html, plain))
@@ -222,11 +219,9 @@ def _render_check(check: Check) -> str:
 
 
 def _render_badge(verdict: str) -> str:
-    return (
-        f'<b class="badge {escape_html(verdict)}">{escape_html(verdict.upper())}</b>'
-        if verdict
-        else ""
-    )
+    if not verdict:
+        return ""
+    return f'<b class="badge {escape_html(verdict)}">{escape_html(verdict.upper())}</b>'
 
 
 def _render_list(items: Iterable[str]) -> str:

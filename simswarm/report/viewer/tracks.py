@@ -269,10 +269,8 @@ class Tracks:
         self._append_if_changed(self.tasks[task], self._build_task_view(task))
 
     def _build_task_view(self, task: str) -> TaskView | None:
-        belief, container = (
-            self._find_last_change("task.state", task),
-            self.history.running.get(task),
-        )
+        belief = self._find_last_change("task.state", task)
+        container = self.history.running.get(task)
         if belief is None:
             if container is None:
                 return None
