@@ -172,6 +172,12 @@ class SwarmMachine(RuleBasedStateMachine):
         stopped = self.down if "crash" in action else self.paused
         stopped += [name for name in events[-1].get("targets") if name not in stopped]
 
+    def _undo_fault(self, **action: Any) -> None:
+        """End a fault after a second, because the previous rule may only just have injected it."""
+        with self._attach_scenario_to_failure():
+            self.swarm.advance("1s")
+        self.do(**action)
+
     # ── services ─────────────────────────────────────────────────────────────────────────────
 
     @precondition(lambda self: self.stack is None and len(self.services) < len(SERVICES))
@@ -291,7 +297,7 @@ class SwarmMachine(RuleBasedStateMachine):
         """
         name = _pick_name(self.paused, index)
         self.paused.remove(name)
-        self.do(resume=name)
+        self._undo_fault(resume=name)
 
     @rule(index=_INDEX)
     def drain(self, index: int) -> None:
@@ -338,7 +344,7 @@ class SwarmMachine(RuleBasedStateMachine):
     def heal(self) -> None:
         """Undo all network faults."""
         self.is_partitioned = False
-        self.do(heal="all")
+        self._undo_fault(heal="all")
 
     @rule(span=st.sampled_from(DURATIONS))
     def advance(self, span: str) -> None:
@@ -380,9 +386,9 @@ class SwarmMachine(RuleBasedStateMachine):
             return
         self._crash_node_if_no_fault_injected()
         if self.is_partitioned:
-            self.do(heal="all")
+            self._undo_fault(heal="all")
         if self.paused:
-            self.do(resume=list(self.paused))
+            self._undo_fault(resume=list(self.paused))
         if self.down:
             self.do(restart=list(self.down))
         if self.drained:

@@ -231,3 +231,16 @@ def test_the_faults_of_a_custom_rule_are_undone_at_the_end(fault):
     machine.teardown()
     assert machine.swarm.state["raft"]["leader"]
     assert all(node["up"] for node in machine.swarm.state["nodes"].values())
+
+
+@pytest.mark.parametrize("undo", ["heal", "resume", "teardown"])
+def test_a_fault_has_time_to_act_before_it_is_undone(undo):
+    machine = SwarmMachine()
+    machine.form(seed=1)
+    if undo == "resume":
+        machine.do(pause="m2")
+        machine.resume(index=0)
+    else:
+        machine.do(link={"from": "m1", "loss": "20%"})
+        getattr(machine, undo)()
+    assert machine.swarm.find_ineffective_actions() == {}
