@@ -22,4 +22,4 @@ expect:
   - {name: it never runs, always: services.wrong.running == 0, during: 1s..end}
   - {name: the error names the folder, at_end: "services.wrong.last_error.contains('does not exist: /datanotexist')"}
   - {name: Swarm still tries after 100 s, eventually: "tasks['wrong.1'].state == 'assigned'", after: late}
-  - {name: with the folder it runs, running: {service: right, exactly: 1}}
+  - {name: with the folder it runs, running: {service: right, exactly: 1, during: end}}

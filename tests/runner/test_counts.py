@@ -30,7 +30,8 @@ def test_nodes_without_the_label_form_a_group_while_they_run_tasks(constraint, v
 
 
 @pytest.mark.parametrize(
-    "expectation", ["placement: {service: web, only: w1}", "spread: {service: web, by: node}"]
+    "expectation",
+    ["placement: {service: web, only: w1}", "spread: {service: web, by: node, during: end}"],
 )
 def test_a_service_without_tasks_has_no_distribution_to_check(expectation):
     result = check(expectation, constraint="node.labels.rack==c")

@@ -349,7 +349,7 @@ def test_changes_outside_the_window_are_ignored(stage):
 
 
 def test_at_the_end_only_the_last_instant_counts(stage):
-    stage.expect(running={"service": "web", "image": "shop/web:1", "exactly": 1})
+    stage.expect(running={"service": "web", "image": "shop/web:1", "exactly": 1, "during": "end"})
     stage.deploy(1)
     stage.look()
     stage.at(30)

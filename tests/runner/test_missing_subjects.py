@@ -35,8 +35,8 @@ def check(expectation: str):
     [
         ("placement: {service: NAME, never: workers}", "web", "wbe"),
         ("spread: {service: NAME, by: node, during: 0s..2s}", "web", "wbe"),
-        ("running: {service: NAME, at_most: 0}", "web", "wbe"),
-        ("running: {service: web, image: 'NAME', at_most: 0}", "web:1", "wbe:1"),
+        ("running: {service: NAME, at_most: 1}", "web", "wbe"),
+        ("running: {service: web, image: 'NAME', at_most: 1}", "web:1", "wbe:1"),
         ("placement: {service: web, never: labels.disk==NAME}", "ssd", "sdd"),
         ("placement: {service: web, only: labels.NAME!=ssd}", "disk", "dsik"),
         ("availability: {service: NAME, min: 100%, during: 0s..2s}", "web", "wbe"),

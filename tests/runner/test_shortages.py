@@ -72,7 +72,7 @@ def test_a_service_that_is_short_of_tasks_gets_a_note_with_the_reason(service, e
         ("deploy: {replicas: 0}", "", "{}"),
         ("deploy: {replicas: 2}", LOSE_W1, "{}"),
         ("deploy: {mode: global}", LOSE_W1, "{}"),
-        ("deploy: {mode: replicated-job}", "", "{}"),
+        ("deploy: {mode: replicated-job}", "", "{exit: {after: 1s, code: 0}}"),
         ("deploy: {mode: global-job}", "", "{exit: {after: 1s, code: 0}}"),
     ],
 )

@@ -1,14 +1,15 @@
 """Checks the expectations that count tasks: `running`, `spread`, `placement` and `exposure`.
 
-Each measures one number and compares it with bounds: throughout a window, by a deadline, or at the
-end of the run. They count tasks that are committed as running, or (`seen_by: engines`) healthy
-containers that really run. Behind a partition the two differ.
+Each measures one number and compares it with bounds: throughout a window (by default the whole
+run), or by a deadline. They count tasks that are committed as running, or (`seen_by: engines`)
+healthy containers that really run. Behind a partition the two differ.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 from simswarm.runner.expectations.checker import (
@@ -20,7 +21,6 @@ from simswarm.runner.expectations.checker import (
 from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import label, replace
@@ -286,7 +286,11 @@ class ReachesBoundsChecker(StateChecker):
 
 
 class StaysInBoundsChecker(AlwaysChecker):
-    """Checks that a count stays within its bounds throughout a window."""
+    """Checks that a count stays within its bounds throughout a window.
+
+    A new service has no tasks. So without `during`, a `running` or `spread` of a service that isn't
+    ready at t = 0 exempts the first deploy, but never exempts a count above an upper bound.
+    """
 
     _first_value = _worst = 0
     _worst_at: Instant = 0
@@ -299,18 +303,15 @@ class StaysInBoundsChecker(AlwaysChecker):
     """The nodes that caused the worst value of a `placement` or an `exposure`."""
     _has_checked_task = False
     _frozen_count = ""
-
-    @property
-    def window(self) -> Window | None:
-        """The time window to check; `running` and `spread` default to the end of the run."""
-        if self.check.during is None and isinstance(self.check, model.Running | model.Spread):
-            return Finally()
-        return super().window
+    _most_while_deploying: int | None = None
+    """The highest number of tasks during an exempted first deploy."""
+    _deployed_at: Instant | None = None
+    """The end of an exempted first deploy."""
 
     def evaluate(self, now: Instant) -> None:
         """Track the worst value, and the time spent out of bounds."""
         value = measure_count(self.check, self.view, self.resolver)
-        if value is None:
+        if self._track_first_deploy(value or 0, now) or value is None:
             return
         limits = get_bounds(self.check)
         if not self.has_evaluated or limits.margin(value) < limits.margin(self._worst):
@@ -327,6 +328,46 @@ class StaysInBoundsChecker(AlwaysChecker):
             self._violated_since = now
             if self._first_violated_at is None:
                 self._first_violated_at = now
+
+    def _track_first_deploy(self, value: int, now: Instant) -> bool:
+        """Return True until the lower bound is first met, or a `spread` has all its replicas."""
+        check = self.check
+        if self.has_evaluated or not self._exempts_first_deploy:
+            return False
+        if isinstance(check, model.Running):
+            required = get_bounds(check).low or 0
+        else:
+            service = self.view.committed.services_by_name.get(check.service)
+            required = 1 if service is None else max(service.desired, 1)
+            value = sum(_count_running_by_node(check, self.view).values())
+        if value < required:
+            self._most_while_deploying = max(value, self._most_while_deploying or 0)
+        elif self._most_while_deploying is not None:
+            self._deployed_at = now
+        return value < required
+
+    @cached_property
+    def _exempts_first_deploy(self) -> bool:
+        check, view = self.check, self.view
+        if check.during is not None or not isinstance(check, model.Running | model.Spread):
+            return False
+        is_deployed = check.service in view.committed.services_by_name
+        return not is_deployed or check.service in view.starting_services
+
+    def finish(self, now: Instant) -> None:
+        """Give a verdict, even if the first deploy has never provided enough tasks."""
+        most = self._most_while_deploying
+        if self.verdict is None and not self.has_evaluated and most is not None:
+            if isinstance(self.check, model.Running):
+                limits = get_bounds(self.check)
+                margin = limits.margin(most)
+                self.measured = most
+                self.margin = float(margin)
+                self.cause = "never reached"
+                self.decide("fail", now, f"never more than {most} ({limits}, margin {margin})")
+            else:
+                self.decide("undecided", None, f"{self.check.service} never had all its replicas")
+        super().finish(now)
 
     def is_broken(self) -> bool:
         """Return True if the measured count has violated its bounds."""
@@ -362,6 +403,8 @@ class StaysInBoundsChecker(AlwaysChecker):
                 value = f"{self._first_value} -> {value}"
             value += f" at {seconds(self._worst_at)}"
             value += f" for {seconds(self._violated_for)}" if self._violated_for else ""
+        elif self._deployed_at is not None:
+            value += f" after the first deploy at {seconds(self._deployed_at)}"
         self.message = f"{value} ({limits}, margin {margin})"
 
     def final_outcome(self) -> ExpectationResult:

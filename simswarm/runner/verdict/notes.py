@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from simswarm.report.left_data import find_left_behind_data
+from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.state.shortages import describe_state, find_shortages, format_name
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.remark import Remark
@@ -138,7 +139,7 @@ def report_unbound_tasks(run: RunFacts) -> Iterator[Remark]:
 
 
 def report_unfinished_services(run: RunFacts) -> Iterator[Remark]:
-    """Yield a note for each service that ends with too few tasks, or with a blocked update."""
+    """Yield a note for each service that ends with too few tasks, or hasn't converged."""
     view = run.simulation.view
     shortages = find_shortages(view, run.world.trace)
     for name, service in sorted(view.committed.services_by_name.items()):
@@ -155,6 +156,11 @@ def report_unfinished_services(run: RunFacts) -> Iterator[Remark]:
             task = unplaced[0]
             reason = f"{format_name(view, service, task)} {describe_state(view, task, {})}"
             message = f"the update of {name} hadn't finished at the end: {reason}"
+            yield Remark("unfinished-service", "note", message)
+        elif not view.is_settled(service):
+            tracker = StabilityTracker(view, [name])
+            reason = "; ".join([tracker.explain_unconverged(), *tracker.describe_outdated_tasks()])
+            message = f"{name} hadn't converged at the end: {reason}"
             yield Remark("unfinished-service", "note", message)
 
 

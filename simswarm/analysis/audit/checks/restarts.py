@@ -48,7 +48,7 @@ def report_not_restarted(
         f"the restart policy has {setting}",
         ("deploy", "restart_policy"),
         assumptions=("the service is long-running",) if profile.may_run_once else (),
-        expectation={"running": count},
+        expectation={"running": count | {"during": "end"}},
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+import simswarm
 from simswarm.analysis.audit.experiments.kinds import Release, TaskExit
 from simswarm.analysis.audit.experiments.planning import SLOW_START
 from simswarm.analysis.audit.services.exclusions import classify_undeclared_services
@@ -130,3 +131,11 @@ def test_an_impatient_health_check_stops_a_slow_release(tmp_path, update, start_
 def test_a_broken_release_is_found_under_any_spelling_of_the_image(tmp_path, image):
     (finding,) = list_findings(tmp_path, {"image": image}, Release("app", "broken"))
     assert (finding.severity, finding.check) == ("outage", "broken-release")
+
+
+def test_the_scenario_of_a_missing_restart_passes_once_the_task_is_replaced(tmp_path):
+    service = {"image": "app:1", "deploy": {"restart_policy": {"condition": "none"}}}
+    findings = list_findings(tmp_path, service, TaskExit("app"))
+    (scenario,) = (finding.scenario for finding in findings if finding.check == "never-restarted")
+    assert simswarm.run(scenario).verdict == "fail"
+    assert simswarm.run(scenario.replace("condition: none", "condition: any")).verdict == "pass"

@@ -103,7 +103,7 @@ def test_a_data_finding_opens_at_the_loss_and_shows_where_the_data_is(report):
 
 def test_a_task_that_is_never_replaced_opens_at_its_last_exit():
     exits = ", ".join(f"{{at: {at}s, container: {{target: web.1, exit: 1}}}}" for at in (3, 15))
-    expectation = "{running: {service: web, at_least: 1}}"
+    expectation = "{running: {service: web, at_least: 1, during: end}}"
     scenario = f"{SCENARIO}events: [{exits}]\nexpect: [{expectation}]\n"
     assert round(replay_finding(scenario, 3 * SECOND, None).opens_at / SECOND) == 15
 
