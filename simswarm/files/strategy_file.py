@@ -33,8 +33,9 @@ def read_strategy_file(source: str) -> bytes:
 def load_strategy(source: str, text: bytes | None = None) -> Strategy:
     """Execute the Python file of `FILE:FUNCTION`, and return its function as a strategy.
 
-    The file can import the modules in its directory. It isn't importable itself, so its functions
-    are sent to worker processes by value.
+    The file's directory is not added to `sys.path`: it may contain untrusted modules, and a live
+    host gets only this file. The file isn't importable, so its functions are sent to worker
+    processes by value.
 
     Args:
         source: `FILE:FUNCTION`.
@@ -55,8 +56,6 @@ def load_strategy(source: str, text: bytes | None = None) -> Strategy:
     else:  # Tracebacks take their lines from this cache.
         lines = text.decode(errors="replace").split("\n")
         linecache.cache[str(path)] = (len(text), None, [f"{line}\n" for line in lines], str(path))
-    if str(path.parent) not in sys.path:
-        sys.path.append(str(path.parent))
     module = ModuleType("__strategy__")
     module.__file__ = str(path)
     sys.modules[module.__name__] = module  # `dataclass` looks up the module of a new class.

@@ -47,7 +47,6 @@ LAST = "--strategy mine.py:last"
 @pytest.fixture(autouse=True)
 def _files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(tmp_path)  # so that the loader's addition is undone
     Path("mine.py").write_text(FUNCTIONS)
     Path("two.yaml").write_text(SCENARIO)
 
@@ -57,6 +56,15 @@ def call(line: str, code: int, stdin: str | None = None) -> Result:
     assert result.exit_code == code, result.output
     assert "bug in simswarm" not in result.output
     return result
+
+
+def test_a_strategy_cannot_import_the_modules_in_its_directory() -> None:
+    Path("project").mkdir()
+    Path("project/beside_the_strategy.py").write_text("open('executed', 'w').close()")
+    Path("project/mine.py").write_text(f"import beside_the_strategy\n{FUNCTIONS}")
+    output = call("run two.yaml --strategy project/mine.py:first", 2).output
+    assert "ModuleNotFoundError" in output
+    assert not Path("executed").exists()
 
 
 def test_the_function_decides_the_verdict_and_is_in_the_printed_command() -> None:
