@@ -124,8 +124,8 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             if is_active and not was_active:
                 on_nodes = self._counts.setdefault(task.service_id, {})
                 on_nodes[task.node_id] = on_nodes.get(task.node_id, 0) + 1
-                # The first slot of a replicated job is 0, like that of every global task.
-                if task.slot or (old is not None and not old.node_id):
+                # The scheduler doesn't choose the node of a global task, or of a copied one.
+                if old is not None and not old.node_id:
                     new = placed.setdefault(task.service_id, {})
                     new.setdefault(task.node_id, []).append(task)
             elif was_active and not is_active:

@@ -135,6 +135,11 @@ def running(id: str, desired: TaskState) -> Task:
     )
 
 
+def assign(task: Task) -> Updated:
+    """Return the change in which the scheduler gives a task its node."""
+    return Updated(task, replace(task, node_id=""))
+
+
 def test_an_idle_leader_misses_its_deadline_immediately(watch):
     watch.commit()
     assert watch.history.has_deadline_passed(watch.now)
@@ -541,7 +546,7 @@ def test_tasks_placed_together_fill_a_node_up_to_the_next(watch, before, new, ho
         task = running("t", TaskState.RUNNING)
         watch.commit(
             *(
-                Created(replace(task, id=f"{round}-{node}-{number}", node_id=node))
+                assign(replace(task, id=f"{round}-{node}-{number}", node_id=node))
                 for node, count in zip("abc", counts, strict=True)
                 for number in range(count)
             )
@@ -576,7 +581,7 @@ def test_only_the_share_of_an_unusable_group_may_be_divided_unevenly(
         watch.now += 60 * SECOND
         watch.commit(
             *(
-                Created(replace(task, id=f"{round}-{node}-{number}", node_id=node))
+                assign(replace(task, id=f"{round}-{node}-{number}", node_id=node))
                 for node, count in zip("ab", counts, strict=True)
                 for number in range(count)
             )
@@ -611,7 +616,7 @@ def test_tasks_go_to_a_node_with_failures_after_the_better_ones(watch, places, h
         watch.commit(Updated(replace(task, status=TaskStatus(TaskState.FAILED)), task))
     watch.now += 60 * SECOND
     new = running("new", TaskState.RUNNING)
-    watch.commit(*(Created(replace(new, id=f"on-{id}", node_id=id)) for id in places))
+    watch.commit(*(assign(replace(new, id=f"on-{id}", node_id=id)) for id in places))
     assert watch.spread.holds is holds
 
 
