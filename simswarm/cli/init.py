@@ -136,10 +136,10 @@ def init(
             other = "another file with --out" if stack else "another directory"
             raise InvalidUsage(f"{path} exists: choose {other}, or overwrite it with --force")
     _write_generated_files(folder, paths, notes, private=with_env or with_configs)
-    command = "serve" if from_swarm else "run"
-    print_detail(
-        f"next: simswarm {command} {shlex.quote(str(next(iter(paths))))}{options}", wrap=False
-    )
+    command = f"simswarm run {shlex.quote(str(next(iter(paths))))}{options}"
+    if from_swarm:
+        command = f"add an event, such as `events: [{{at: 10s, crash: leader}}]`, then {command}"
+    print_detail(f"next: {command}", wrap=False)
 
 
 def _write_generated_files(

@@ -139,7 +139,8 @@ class RealTimeRunner(ScenarioRunner):
         with add_host_fault_to_errors(self._live):
             if self._live.record.origin:  # it was up before
                 self._attach_to_running_swarm()
-                SwarmBootstrap(self.world, self.scenario.cluster, self.state.committed).run()
+                cluster = self.scenario.cluster
+                SwarmBootstrap(self.world, cluster, self.state.committed).run(cluster.availability)
                 services = sorted(self.state.committed.services_by_name)
                 if services:
                     raise FailedPrecondition(
@@ -557,7 +558,7 @@ def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
     begun = time.monotonic()
     runner = create_live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
     with add_host_fault_to_errors(world):
-        SwarmBootstrap(runner.world, cluster, runner.state.committed).run()
+        SwarmBootstrap(runner.world, cluster, runner.state.committed).run(cluster.availability)
     world.mark_origin()
     return time.monotonic() - begun
 

@@ -1,7 +1,7 @@
 """Forms the swarm before a scenario starts: all nodes join, and manager m1 becomes the leader.
 
     boot all ──> m1: swarm init ──tokens──> m2, m3 …: swarm join, one by one ──> the workers
-             ──> all nodes are ready ──> the operator sets labels ──> t = 0: scenario's network
+             ──> all nodes are ready ──> the operator configures them ──> t = 0: scenario's network
 
 This phase is part of the simulation and uses ordinary requests, but with the `perfect` network and
 no faults. Its trace records have negative times and count in the run's digest. Machines that are
@@ -14,7 +14,7 @@ Joining is implemented in `swarm/node/`. The initial stacks are deployed by `run
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Network
 
@@ -27,9 +27,9 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.config import NodeConfig, RaftSettings
 from simswarm.swarm.model.networks import IpamConfig, NetworkSpec, Subnet
-from simswarm.swarm.model.objects import NodeState
+from simswarm.swarm.model.objects import Node, NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
-from simswarm.swarm.model.specs import ClusterSpec, NodeRole
+from simswarm.swarm.model.specs import Availability, ClusterSpec, NodeRole, NodeSpec
 from simswarm.swarm.node.refusals import JOIN_TIMEOUT_TEXT
 from simswarm.swarm.pki.certificates import Authority
 from simswarm.swarm.wire.control import (
@@ -181,7 +181,7 @@ def _build_network_spec(name: str, subnet: str) -> NetworkSpec:
 
 
 class SwarmBootstrap:
-    """Forms one swarm: boots its machines, joins them and labels them."""
+    """Forms one swarm: boots its machines, joins them and configures them."""
 
     def __init__(
         self,
@@ -199,10 +199,11 @@ class SwarmBootstrap:
         self._managers = cluster.manager_names
         self.first = self._managers[0]
         self._labels = {machine.name: machine.labels for machine in cluster.machines}
+        self._availability: Mapping[str, Availability] = {}
         self._pending: dict[str, None] = {}
 
-    def run(self) -> None:
-        """Boot all machines, and wait until all nodes are ready and labelled.
+    def run(self, availability: Mapping[str, Availability]) -> None:
+        """Boot all machines, wait until all nodes are ready, and call `configure_nodes`.
 
         Don't wait if the scenario sets `cluster.formed` to false.
 
@@ -217,9 +218,20 @@ class SwarmBootstrap:
         if isinstance(info, Info) and not info.node_id:
             self._join_machines()
         self._wait_until(self._are_all_nodes_ready, "nodes are not ready")
-        if any(self._labels.values()):
-            self._start_labelling_nodes()
-            self._wait_until(self._are_all_nodes_labelled, "labels are not set")
+        self.configure_nodes(availability)
+
+    def configure_nodes(self, availability: Mapping[str, Availability]) -> None:
+        """Set the labels and the availability of all nodes; nodes that aren't listed are active.
+
+        Raises:
+            FormationFailed: the nodes aren't updated in time.
+        """
+        self._availability = availability
+        # A live swarm that is reused may have unavailable nodes from an earlier scenario.
+        current = {facts.node.spec.availability for facts in self._committed.nodes.values()}
+        if any(self._labels.values()) or availability or current != {Availability.ACTIVE}:
+            self._start_updating_nodes()
+            self._wait_until(self._are_all_nodes_configured, "labels or availability are not set")
 
     def create(self, existing: ExistingResources, subnets: Iterator[str]) -> None:
         """Create the networks, secrets, configs and volumes that stacks expect to exist.
@@ -305,28 +317,29 @@ class SwarmBootstrap:
         ready = [node for node in nodes if node.status.state is NodeState.READY]
         return sum(node.description is not None for node in ready) == len(self._world.hosts)
 
-    def _are_all_nodes_labelled(self) -> bool:
-        """Return True if every node has the labels it should have."""
-        return all(
-            facts.node.spec.labels == self._labels[facts.node.name]
-            for facts in self._committed.nodes.values()
-        )
+    def _are_all_nodes_configured(self) -> bool:
+        """Return True if every node has the labels and the availability that it should have."""
+        nodes = (facts.node for facts in self._committed.nodes.values())
+        return all(node.spec == self._build_wanted_spec(node) for node in nodes)
 
-    # ── labels of nodes ──────────────────────────────────────────────────────────────────────
+    # ── labels and availability of nodes ─────────────────────────────────────────────────────
 
-    def _start_labelling_nodes(self) -> None:
+    def _build_wanted_spec(self, node: Node) -> NodeSpec:
+        availability = self._availability.get(node.name, Availability.ACTIVE)
+        return replace(node.spec, labels=self._labels[node.name], availability=availability)
+
+    def _start_updating_nodes(self) -> None:
         self._world.call(self.first, ListNodes(), self._on_node_list_response, 20 * SECOND)
 
     def _on_node_list_response(self, result: Result | None) -> None:
-        """Handle the response to a node list request by adding any missing labels."""
+        """Handle the response to a node list request by updating the nodes that differ."""
         if not isinstance(result, NodeList):
-            self._start_labelling_nodes()
+            self._start_updating_nodes()
             return
-        unlabelled = [node for node in result.nodes if node.spec.labels != self._labels[node.name]]
-        self._pending = {node.id: None for node in unlabelled}
-        for node in unlabelled:
-            spec = replace(node.spec, labels=self._labels[node.name])
-            request = UpdateNode(node.id, node.meta.version, spec)
+        outdated = [node for node in result.nodes if node.spec != self._build_wanted_spec(node)]
+        self._pending = {node.id: None for node in outdated}
+        for node in outdated:
+            request = UpdateNode(node.id, node.meta.version, self._build_wanted_spec(node))
             self._world.call(self.first, request, self._on_node_update_response, 20 * SECOND)
 
     def _on_node_update_response(self, result: Result | None) -> None:
@@ -335,4 +348,4 @@ class SwarmBootstrap:
             self._pending.pop(result.node.id, None)
         elif self._pending:
             self._pending.clear()
-            self._start_labelling_nodes()
+            self._start_updating_nodes()

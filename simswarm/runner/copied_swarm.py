@@ -1,7 +1,7 @@
 """Initialises a simulated swarm from a snapshot of a real swarm (the scenario's `copy` section).
 
-    formation ──> drain nodes, switch others off ──> deploy, with tasks on their real nodes
-              ──> they run ──> pause nodes ──> t = 0
+    formation ──> switch nodes off ──> deploy, with tasks on their real nodes
+              ──> they run ──> pause those of their nodes that are paused ──> t = 0
 
 A copy stores fingerprints instead of sensitive values, and a client may send fingerprints too. Each
 request is therefore compared with the stored object, and equivalent values are replaced by the
@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from simswarm.runner.bootstrap import POLL_INTERVAL, TIMEOUT, FormationFailed
+from simswarm.runner.bootstrap import TIMEOUT, FormationFailed, SwarmBootstrap
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waiting import is_ready
 from simswarm.scenario.containers import build_simulated_image
@@ -64,10 +64,24 @@ class CopiedSwarm:
 
     # ── the beginning ────────────────────────────────────────────────────────────────────────
 
+    def get_availability_before_deploy(self) -> dict[str, Availability]:
+        """Return the nodes to drain or pause before the stack is deployed.
+
+        A paused node accepts no new tasks. So if the copy has tasks on it, it stays active until
+        `pause_nodes` is called.
+        """
+        services = () if self._scenario.begin is None else self._copy.services.values()
+        occupied = {node for service in services for node in (service.tasks or {}).values()}
+        return {
+            name: availability
+            for name, availability in self._scenario.unavailable_nodes.items()
+            if availability is Availability.DRAIN or name not in occupied
+        }
+
     def prepare(self) -> None:
         """Apply the real swarm's container behaviour and node states before the stack is deployed.
 
-        Nodes that are drained or down in the real swarm are drained or crashed.
+        Nodes that are down in the real swarm are crashed.
 
         Raises:
             FormationFailed: The remaining managers can't update the nodes.
@@ -84,9 +98,6 @@ class CopiedSwarm:
         if self._scenario.copy_of is not None:
             images = (spec.task.container.image for spec in self._scenario.services)
             self._world.registry.adopt(images)
-        self._set_availability(Availability.DRAIN)
-        if self._scenario.begin is None:
-            self.pause_nodes()
         down = [name for name, node in self._copy.nodes.items() if node.down]
         for name in down:
             self._world.crash(name, "unsynced")
@@ -95,11 +106,12 @@ class CopiedSwarm:
         )
 
     def pause_nodes(self) -> None:
-        """Set availability `pause` on the nodes that are paused in the real swarm.
-
-        Their tasks must already be assigned, because a paused node accepts no new tasks.
-        """
-        self._set_availability(Availability.PAUSE)
+        """Pause the nodes that had to stay active until the copy's tasks were running on them."""
+        cluster, wanted = self._scenario.cluster, self._scenario.unavailable_nodes
+        if wanted != self.get_availability_before_deploy():
+            bootstrap = SwarmBootstrap(self._world, cluster, self._view.committed)
+            bootstrap.first = next(filter(self._view.truth.is_up, cluster.manager_names))
+            bootstrap.configure_nodes(wanted)
 
     def is_ready(self) -> bool:
         """Return True if all services are ready, except those degraded in the real swarm too.
@@ -133,24 +145,6 @@ class CopiedSwarm:
     def _is_down(self, name: str) -> bool:
         facts = self._view.committed.find_node(name)
         return facts is not None and facts.is_down
-
-    def _set_availability(self, availability: Availability) -> None:
-        for name, node in self._copy.nodes.items():
-            if node.availability == availability.name.lower():
-                self._update_node(name, availability)
-
-    def _update_node(self, name: str, availability: Availability) -> None:
-        responses: list[control.Result | None] = []
-        while not any(isinstance(response, control.NodeResult) for response in responses):
-            facts = self._view.committed.find_node(name)
-            if facts is None or len(responses) > 5:
-                raise FormationFailed(f"copy: failed to set the availability of node {name}")
-            spec, count = replace(facts.node.spec, availability=availability), len(responses)
-            request = control.UpdateNode(facts.node.id, facts.node.meta.version, spec)
-            manager = next(filter(self._view.truth.is_up, self._scenario.cluster.manager_names))
-            self._world.call(manager, request, responses.append, 20 * SECOND)
-            while len(responses) == count:
-                self._world.run(self._world.now + POLL_INTERVAL)
 
     def _wait_until(self, is_done: Callable[[], bool], failure: str) -> None:
         end = self._world.now + TIMEOUT

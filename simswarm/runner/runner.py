@@ -321,7 +321,7 @@ class ScenarioRunner:
         # a small swarm is up at once, so that even the earliest Ctrl-C leaves a run to keep
         on_wait = partial(progress, 0, 0) if progress is not None and self._is_large_swarm else None
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
-        bootstrap.run()
+        bootstrap.run(self.simulation.copy.get_availability_before_deploy())
         bootstrap.create(scenario.cluster.existing, allocate_existing_subnets(scenario))
         self.simulation.copy.prepare()
         if scenario.cluster.formed:

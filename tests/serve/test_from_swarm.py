@@ -122,3 +122,28 @@ def test_a_task_error_is_copied_without_the_password_that_it_quotes():
     text = b"".join(copy.files().values()).decode() + "".join(copy.notes)
     assert "invalid value f52fbd" in text
     assert "hunter2" not in text
+
+
+def test_the_availability_of_a_node_is_copied_to_the_cluster():
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.nodes[0]["Spec"]["Availability"] = "drain"
+    files = SwarmCopy(snapshot, with_env=False, with_configs=False).files()
+    scenario = yaml.safe_load(files["scenario.yaml"])
+    assert scenario["cluster"]["nodes"]["m1"]["availability"] == "drain"
+    assert "availability" not in scenario["copy"]["nodes"]["m1"]
+
+
+@pytest.mark.parametrize(("node_update", "is_measured"), [("00:04", True), ("02:59", False)])
+def test_a_start_is_measured_only_if_the_node_has_not_changed_since(node_update, is_measured):
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    service = next(item for item in snapshot.services if item["Spec"]["Name"] == "bridged")
+    node, time = snapshot.nodes[0], "2030-01-01T00:%sZ"
+    node["UpdatedAt"] = time % node_update
+    task = {"ID": "t", "ServiceID": service["ID"], "NodeID": node["ID"], "Slot": 1}
+    task |= {"Spec": service["Spec"]["TaskTemplate"], "DesiredState": "running"}
+    task |= {"Version": {"Index": 1}, "CreatedAt": time % "00:00", "UpdatedAt": time % "03:00"}
+    task["Status"] = {"State": "running", "Timestamp": time % "03:00"}
+    snapshot = snapshot._replace(tasks=[task], now=time % "05:00")
+    text = SwarmCopy(snapshot, with_env=False, with_configs=False).files()["scenario.yaml"].decode()
+    assert ("start" in yaml.safe_load(text)["copy"]["services"]["bridged"]) == is_measured
+    assert ("its nodes have changed" in text) != is_measured

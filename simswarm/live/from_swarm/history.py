@@ -3,11 +3,15 @@
 A task has two timestamps: its creation and its last state change. The interval between them
 includes the wait for its predecessor and the restart delay, which are subtracted here. It also
 includes the wait for a node and the image pull, which can't be separated.
+
+An agent reports all its tasks again after an election, which overwrites the second timestamp. The
+election also updates the node, as does the end of a drain for which a task may have waited. So a
+start time is measured only if the task's node hasn't changed since the task was created.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from statistics import median_low
 from typing import NamedTuple
 
@@ -26,6 +30,11 @@ from simswarm.worlds.sim.machine.images import CREATE_TIME
 
 LONGEST_START: Duration = 15 * MINUTE
 """The longest plausible task start time; longer measurements are treated as outliers."""
+_NODE_UPDATE_MARGIN: Duration = 5 * SECOND
+"""The time after a task's creation in which the task itself may cause an update of its node.
+
+A node is updated when it gets its first task on a network.
+"""
 SHORT_JOB: Duration = MINUTE
 """The maximum duration of a job that a run waits for before starting its timeline."""
 _START: Duration = 500 * MILLISECOND
@@ -47,11 +56,18 @@ class Measurement(NamedTuple):
 
 
 def measure_service(
-    spec: ServiceSpec, tasks: Sequence[Task], now: Instant, rules: Rules, masker: SecretMasker
+    spec: ServiceSpec,
+    tasks: Sequence[Task],
+    *,
+    now: Instant,
+    node_updates: Mapping[str, Instant],
+    rules: Rules,
+    masker: SecretMasker,
 ) -> Measurement:
     """Estimate a service's timing and failure behavior from its task history.
 
     `spec` is the service's spec in the real swarm, and `now` is the manager's current time.
+    `node_updates` has the time of each node's last update, by node id.
     `masker` removes the swarm's secrets from the task errors that the result quotes.
     """
     times = _measure_times_to_last_state(tasks)
@@ -68,10 +84,20 @@ def measure_service(
         return _measure_termination(
             spec, max(ended, key=lambda task: task.meta.created_at), lifetimes, masker
         )
-    starts = [times[task.id] for task in tasks if is_running(task)]
+    running = list(filter(is_running, tasks))
+    starts = [
+        times[task.id]
+        for task in running
+        if node_updates.get(task.node_id, now) <= task.meta.created_at + _NODE_UPDATE_MARGIN
+    ]
     if usable := [time for time in starts if time <= LONGEST_START]:
         return _measure_startup(spec, usable, rules)
-    reason = "its tasks seem to have waited for a node" if starts else "no task runs"
+    if starts:
+        reason = "its tasks seem to have waited for a node"
+    elif running:
+        reason = "its nodes have changed after its tasks were created"
+    else:
+        reason = "no task runs"
     return Measurement({}, f"not measured, since {reason}: its times are assumptions")
 
 

@@ -193,6 +193,7 @@ class SwarmCopy:
         system, machine = platform.get("OS"), platform.get("Architecture")
         return omit_empty(
             hostname=self._hostnames[name] != name and self._hostnames[name],
+            availability=node["Spec"]["Availability"] != "active" and node["Spec"]["Availability"],
             labels=labels,
             **convert_resources(resources),
             generic=generic,
@@ -249,12 +250,17 @@ class SwarmCopy:
         now, rules = parse_rfc3339(self._snapshot.now), get_version_rules(self._engine)
         specs = [read_service_spec(service["Spec"]) for service in self._snapshot.services]
         masker = SecretMasker((), specs, map(_get_hostname, self._snapshot.nodes))
+        node_updates = {
+            node["ID"]: parse_rfc3339(node["UpdatedAt"]) for node in self._snapshot.nodes
+        }
         for service in sorted(self._snapshot.services, key=lambda item: item["Spec"]["Name"]):
             if service["ID"] not in self._stack.specs:
                 continue
             spec = read_service_spec(service["Spec"])
             tasks = self._tasks[spec.name]
-            found = measure_service(spec, tasks, now, rules, masker)
+            found = measure_service(
+                spec, tasks, now=now, node_updates=node_updates, rules=rules, masker=masker
+            )
             old = sum(
                 is_running(task) and task.spec.container != spec.task.container for task in tasks
             )
@@ -311,7 +317,7 @@ def _assign_node_names(nodes: list[Json]) -> dict[str, Json]:
 
 
 def _build_copied_node(node: Json) -> CopiedNode:
-    keys = {"id": node["ID"], "availability": node["Spec"]["Availability"], "down": _is_down(node)}
+    keys = {"id": node["ID"], "down": _is_down(node)}
     return CopiedNode.model_validate(keys | omit_empty(address=node["Status"].get("Addr")))
 
 

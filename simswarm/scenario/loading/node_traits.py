@@ -21,6 +21,7 @@ from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription
 from simswarm.swarm.model.specs import (
+    Availability,
     NodeRole,
     NodeSpec,
     Port,
@@ -44,10 +45,15 @@ Traits = dict[str, list[Constraint]]
 
 def build_scheduler_nodes(cluster: Cluster) -> list[Node]:
     """Return the cluster's initial nodes as `Node` objects for the scheduler."""
+    availability = cluster.availability
     return [
         Node(
             "",
-            NodeSpec(machine.name, machine.labels),
+            NodeSpec(
+                machine.name,
+                machine.labels,
+                availability=availability.get(machine.name, Availability.ACTIVE),
+            ),
             description=machine.description,
             role=machine.role,
         )
@@ -253,7 +259,8 @@ class _TraitChooser:
         self, cluster: Cluster, services: Sequence[ServiceSpec], *, dedicates_nodes: bool
     ) -> None:
         nodes = sorted(
-            build_scheduler_nodes(cluster), key=lambda node: node.role is NodeRole.MANAGER
+            build_scheduler_nodes(cluster),
+            key=lambda node: (node.spec.availability, node.role is NodeRole.MANAGER),
         )
         plain = NodeSettings()
         self.candidates = {

@@ -30,7 +30,7 @@ from simswarm.scenario.model.machines import ARCHITECTURES, REPORTED_AS, SYSTEMS
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches
 from simswarm.swarm.model.objects import Node
-from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec
+from simswarm.swarm.model.specs import Availability, Global, Replicated, ServiceSpec
 
 _ASSUMED = "; without any `cluster`, a run assumes such a setting"
 _ROLES = ("manager", "worker")
@@ -75,7 +75,11 @@ def lint_placement(reading: Reading) -> Iterator[Problem]:
     services = [spec for _, spec, _ in known]
     traits = choose_traits(scenario.cluster, services, spread=1)
     final = choose_traits(scenario.cluster, services) if scenario.origin.assumes else traits
-    changed = [copy_node_with_traits(node, final.get(node.name, ())) for node in nodes]
+    changed = [
+        copy_node_with_traits(node, final.get(node.name, ()))
+        for node in nodes
+        if node.spec.availability is not Availability.DRAIN
+    ]
     placed = []
     for stack, spec, constraints in known:
         yield from _lint_exclusions(stack, spec, constraints)

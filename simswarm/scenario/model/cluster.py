@@ -61,7 +61,7 @@ from simswarm.swarm.manager.controlapi.validation import validate_name
 from simswarm.swarm.model import defaults
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
-from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
+from simswarm.swarm.model.specs import Availability, GenericResource, NodeRole, Resources
 from simswarm.swarm.model.strategies import BUILT_IN, SPREAD, Strategy
 from simswarm.swarm.model.versions import DEFAULT_ENGINE, get_version_rules, release, version
 from simswarm.swarm.pki.certificates import MIN_NODE_LIFETIME, NODE_LIFETIME
@@ -135,6 +135,8 @@ class NodeSettings(NodeDefaults):
     clock: Clock = Clock()
     service_time: Span = 0
     """The time that the node takes to process each input; 0 means no delay."""
+    availability: Literal["active", "pause", "drain"] | None = None
+    """The node's availability before the first stack is deployed. Default: `active`."""
 
 
 _PLAIN_NODE = NodeSettings()
@@ -451,6 +453,16 @@ class Cluster(FrozenModel):
         return self
 
     @model_validator(mode="after")
+    def _check_availability_is_of_initial_nodes(self) -> Self:
+        initial = {*self.manager_names, *self.worker_names} if self.formed else set()
+        for name in self.availability:
+            if name not in initial:
+                message = f"'{name}' can't have an availability: it isn't in the swarm at the start"
+                hint = "for a node that joins later, use a 'drain' or 'pause_node' event"
+                raise invalid("E105", message, hint, key="nodes")
+        return self
+
+    @model_validator(mode="after")
     def _check_unique_hostnames(self) -> Self:
         named = {
             name: settings.hostname for name, settings in self.nodes.items() if settings.hostname
@@ -508,6 +520,15 @@ class Cluster(FrozenModel):
     def nodes_by_hostname(self) -> dict[str, str]:
         """A mapping from each explicitly configured host name to the name of its node."""
         return {node.hostname: name for name, node in self.nodes.items() if node.hostname}
+
+    @property
+    def availability(self) -> dict[str, Availability]:
+        """The initial availability of each node that sets it."""
+        return {
+            name: Availability[node.availability.upper()]
+            for name, node in self.nodes.items()
+            if node.availability is not None
+        }
 
     @property
     def machines(self) -> tuple[Machine, ...]:

@@ -93,6 +93,7 @@ class CopiedNode(FrozenModel):
     """The real IP address. `node.ip` and `node.id` constraints on the real values select this node.
     """
     availability: Literal["active", "pause", "drain"] = "active"
+    """The default for `cluster.nodes.NAME.availability`."""
     down: Flag = False
 
 

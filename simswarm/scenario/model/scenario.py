@@ -37,7 +37,7 @@ from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.origin import SourceLocatedModel
 from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
-from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.model.specs import Availability, ServiceSpec
 from simswarm.swarm.model.strategies import Strategy
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
@@ -229,6 +229,14 @@ class Scenario(SourceLocatedModel):
         return self.copy_of is not None or any(
             event.push or event.registry for event in self.events
         )
+
+    @property
+    def unavailable_nodes(self) -> dict[str, Availability]:
+        """The nodes that are drained or paused at the start, according to `cluster` or `copy`."""
+        copied = {} if self.copy_of is None else self.copy_of.nodes
+        nodes = {name: Availability[node.availability.upper()] for name, node in copied.items()}
+        nodes |= self.cluster.availability
+        return {name: value for name, value in nodes.items() if value is not Availability.ACTIVE}
 
     @property
     def file(self) -> str:

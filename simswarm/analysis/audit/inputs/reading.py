@@ -76,6 +76,7 @@ from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.model.image_names import repository
+from simswarm.swarm.model.specs import Availability
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 _ENVIRONMENT_KEYS = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
@@ -200,9 +201,11 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
     data = declare_as_existing(data, shared)
     own = {spec.name for spec in scenario.services}
     others = {spec.name for stack in environment.all_stacks for spec in stack.services}
-    node_states = list(_list_initial_node_events(environment))
+    node_states = [*_list_initial_node_events(environment), *_build_node_events(environment)]
+    # Some experiments need all nodes, so only the events in `node_states` make nodes unavailable.
+    for node in data["cluster"].get("nodes", {}).values():
+        node.pop("availability", None)
     if environment.copy_of is not None:
-        node_states += _build_node_events_from_copy(environment.copy_of)
         data |= _strip_task_placements(environment.copy_of, own)
         data = _label_nodes_with_ids(environment.copy_of, data)
     absent = {*others, *environment.applications} - own
@@ -264,11 +267,14 @@ def _list_initial_node_events(scenario: Scenario) -> Iterator[Json]:
         yield keys
 
 
-def _build_node_events_from_copy(copy: Copy) -> Iterator[Json]:
-    for name, node in copy.nodes.items():
-        verbs = {"drain": ["drain"], "pause": ["pause_node"]}.get(node.availability, [])
-        for verb in (*verbs, *(["crash"] if node.down else [])):
-            yield {"at": "0s", verb: {"target": name}}
+def _build_node_events(scenario: Scenario) -> Iterator[Json]:
+    """Yield an event for each node that is drained, paused or down at the start."""
+    for name, availability in scenario.unavailable_nodes.items():
+        verb = "drain" if availability is Availability.DRAIN else "pause_node"
+        yield {"at": "0s", verb: {"target": name}}
+    for name, node in (scenario.copy_of or Copy()).nodes.items():
+        if node.down:
+            yield {"at": "0s", "crash": {"target": name}}
 
 
 def _label_nodes_with_ids(copy: Copy, data: Json) -> Json:
