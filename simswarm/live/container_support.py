@@ -110,6 +110,8 @@ def check_in_memory_container_support(scenario: Scenario) -> Iterator[Finding]:
         yield "W401", ("images",), "'images' has no effect without real containers", _NEEDS_HOSTS
     if scenario.applications:
         yield "E402", ("applications",), "'applications' needs real containers", _NEEDS_HOSTS
+    if scenario.one_shot_services:
+        yield "E402", ("one_shot",), "'one_shot' needs real containers", _NEEDS_HOSTS
 
 
 def _list_real_images(service: KnownService, real: set[str]) -> list[str]:

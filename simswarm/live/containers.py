@@ -210,7 +210,8 @@ class StubPlanner:
         for service in self._services:
             if service.name:
                 application = self._build_stub_application(service, real)
-                yield commands.Service(service.name, application, service.is_job)
+                is_one_shot = service.name in self._scenario.one_shot_services
+                yield commands.Service(service.name, application, service.is_job, is_one_shot)
 
     def _get_configured_application(self, service: KnownService) -> model.Application:
         return self._inferred.applications.get(service.name, model.Application())

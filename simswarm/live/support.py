@@ -163,6 +163,9 @@ def _check_settings(scenario: Scenario, options: LiveOptions) -> Iterator[Findin
             yield "E402", ("cluster", name), message, ""
     if scenario.copy_of is not None:
         yield "E402", ("copy",), "'copy' is not supported in live runs", "remove it"
+    if absent := ", ".join(scenario.absent_files):
+        message = f"a live run needs the real content of the missing files {absent}"
+        yield "E402", ("missing_files",), message, "create the files, or simulate the scenario"
     for name in ("secrets", "configs"):
         if getattr(cluster.existing, name):
             message = f"existing {name} can't be created live, because their content is unknown"

@@ -270,6 +270,7 @@ class ScenarioRunner:
         self.until = scenario.until if until is None else until
         require_end_within_limit(self.until or 0)
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
+        self.world.images.one_shot.update(scenario.initial_one_shot_services)
         self._is_simulated = world is None
         self._shares_objects = shares_objects and self._is_simulated
         self._hashes_trace = digest and hashes_trace

@@ -67,6 +67,8 @@ class Assumption(Value, frozen=True):
         match self.path:
             case ["cluster", "node", "cpus" | "memory"]:
                 return "node size"
+            case ["missing_files"]:
+                return f"placeholders for the missing files {self.value}"
             case ["cluster", "nodes", *_]:
                 return "node settings"
             case ["cluster", setting, *_] if setting != "node":

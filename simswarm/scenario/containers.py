@@ -12,6 +12,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
 from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
 from simswarm.worlds.sim.machine.images import (
+    DEFAULT_SIGTERM,
     LISTEN,
     CannotCreate,
     CannotStart,
@@ -34,7 +35,8 @@ def build_simulated_image(image: FileImage) -> ImageBehaviour:
     if image.exit is not None and not isinstance(image.exit.after, str):
         exit = Exit(image.exit.after, image.exit.code)
     listen = None if isinstance(image.listen, str) else image.listen or LISTEN
-    sigterm = image.sigterm or ImageBehaviour().sigterm
+    # A time to stop says that the program reacts to the signal, whatever its command is.
+    sigterm = image.sigterm or (None if image.stop == Fixed(0) else DEFAULT_SIGTERM)
     memory = _convert_memory_usage(image.memory)
     return ImageBehaviour(
         pull=pull,
@@ -65,6 +67,8 @@ def forecast_service(spec: ServiceSpec, scenario: Scenario) -> Forecast:
     behaviour = build_simulated_image(scenario.behaviour(spec))
     if scenario.copy_of is not None and spec.name in scenario.copy_of.services:
         behaviour = replace(behaviour, is_described=True, is_observed=True)
+    if spec.name in scenario.one_shot_services:
+        behaviour = replace(behaviour, is_one_shot=True)
     return forecast_container(sketch_container(spec), behaviour)
 
 
@@ -83,6 +87,7 @@ def sketch_container(spec: ServiceSpec) -> ContainerConfig:
         args=container.args,
         env=container.env,
         hostname=container.hostname,
+        stop_signal=container.stop_signal,
         files=tuple(ContainerFile(path, b"") for path in paths),
         options=container.options,
         mounts=build_container_mounts(container),

@@ -1,8 +1,11 @@
-"""Generates a starter scenario for a user's stack, with every assumption written explicitly.
+"""Generates a starter scenario for a user's stack.
 
 Invariants:
     I1. The generated text never contains the value of a variable. Settings that would reveal a
         value are omitted, and are assumed when the scenario runs.
+    I2. Every expectation is put to the test by one of the events.
+    I3. Defaults are only comments. A written value would override what a run derives from a
+        service's command, and the verdict would no longer list it as an assumption.
 
 `cli/init.py` finds the stack file and saves the result.
 """
@@ -16,25 +19,35 @@ from typing import Any, NamedTuple
 
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors
-from simswarm.scenario import proxies
 from simswarm.scenario.cluster_assumptions import assumed_settings
+from simswarm.scenario.containers import forecast_service
+from simswarm.scenario.entry_points import has_proxy_labels, list_entry_flows
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import infer_applications
-from simswarm.scenario.loading.load import Settings, derive_default_name, load_scenario
+from simswarm.scenario.loading.load import Settings, derive_default_name, load_with_missing_files
 from simswarm.scenario.loading.write import format_flow_style, format_scalar, format_scenario_data
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import TAKES
+from simswarm.scenario.model.applications import TAKES, Application
 from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.scenario.one_shots import (
+    exits_by_itself,
+    find_short_lived_services,
+    infer_one_shots,
+    may_run_once,
+)
+from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.printable import escape_for_single_line
-from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.time import MINUTE, SECOND, format_duration
 from simswarm.swarm.model.image_names import is_same_image
-from simswarm.swarm.model.specs import Replicated
-from simswarm.worlds.sim.machine.images import LISTEN, ImageBehaviour
+from simswarm.swarm.model.specs import Replicated, RestartCondition
+from simswarm.worlds.sim.machine.images import LISTEN, ONE_SHOT_TIME
 
 _COMMENT_COLUMN = 32
-_WINDOW = "outage..outage + 2m"
+_FIRST_OUTAGE = 10 * SECOND
+_OUTAGE_PERIOD = 3 * MINUTE
+"""The time that the swarm has to converge after an outage, before the next one begins."""
 
 
 class FirstScenario(NamedTuple):
@@ -62,15 +75,16 @@ def generate_first_scenario(
     """
     source = format_scenario_data({"simswarm": 1, "stack": [str(file) for file in stack]})
     try:
-        scenario = load_scenario(source, variables)
+        scenario = load_with_missing_files(source, variables)
     except ScenarioErrors:
-        scenario = load_scenario(source, {**variables, "cluster.client": NEWEST_CLIENT})
+        scenario = load_with_missing_files(source, {**variables, "cluster.client": NEWEST_CLIENT})
     writer, head = (
         _StarterScenarioWriter(scenario),
         {"name": derive_default_name(str(stack[0])), **paths},
     )
     sections = (
         writer.format_header(head),
+        writer.format_declarations(),
         writer.format_cluster(),
         writer.format_images(),
         writer.format_applications(),
@@ -90,33 +104,28 @@ def _format_line(text: str, comment: str = "") -> str:
     )
 
 
-def list_entry_flows(services: Services) -> Iterator[dict[str, Any]]:
-    """Yield a flow for each service that clients can reach, on its own port or through a proxy."""
-    for service in services:
-        ports = service.tcp_ports
-        if not ports or service.is_job or service.spec.mode == Replicated(0):
-            continue
-        via = {} if any(port.mode == "ingress" for port in ports) else {"via": "host"}
-        routed = [backend for backend in services if proxies.find_routing_label(service, backend)]
-        for backend in routed:
-            name = f"{backend.name}-through-{service.name}"
-            yield {"name": name, "to": backend.name, "through": service.name, **via, "rate": "5/s"}
-        if not routed:
-            yield {"name": service.name, "to": service.name, **via, "rate": "5/s"}
-
-
 class _StarterScenarioWriter:
     """Generator of the YAML lines for each section of the starter scenario."""
 
     def __init__(self, scenario: Scenario) -> None:
-        self._scenario, self._services = scenario, Services(scenario)
-        self._flows = list(list_entry_flows(self._services))
+        self._services = Services(scenario)
+        self._one_shots = infer_one_shots(scenario)
+        self._listed = self._list_one_shots(scenario)
+        """The services to write under `one_shot`."""
+        self._scenario = scenario = scenario.model_copy(update={"one_shot": self._listed})
+        self._flows = [
+            flow
+            for flow in list_entry_flows(self._services)
+            if flow["to"] not in scenario.one_shot_services
+        ]
         traffic = tuple(map(Flow.model_validate, self._flows))
-        self._inferred = infer_applications(scenario.model_copy(update={"traffic": traffic}))
-        self._assumptions = {
-            assumption.key: assumption
-            for assumption in (*self._inferred.assumptions, *self._inferred.advice)
-        }
+        # A run infers calls only if it has traffic or applications; the user may add either.
+        applications = {service.name: Application() for service in self._services}
+        self._inferred = infer_applications(
+            scenario.model_copy(update={"traffic": traffic, "applications": applications})
+        )
+        self._outages = self._plan_outages()
+        """The id of each event, by the service whose node it crashes."""
         self._assumed = assumed_settings(scenario)
         used = {name for stack in scenario.stack for name in stack.variables}
         self._values = [
@@ -128,6 +137,26 @@ class _StarterScenarioWriter:
         )
         """False if the text omits `cluster`, so that a run assumes the settings the stack needs."""
 
+    def _list_one_shots(self, scenario: Scenario) -> tuple[str, ...]:
+        """Return the services that end, and that a run would otherwise expect to keep running."""
+        assumed = assumed_settings(scenario).get("images", {})
+        names = []
+        for service in self._services:
+            container = service.spec.task.container
+            if service.is_job:
+                # With a `cluster`, a run assumes no duration for a job unless it is listed.
+                is_listed = "job" in assumed.get(container.image, {})
+            elif service.restart.condition == RestartCondition.ANY:
+                is_listed = False  # It is restarted after each exit, so it would never converge.
+            elif exits_by_itself(service, scenario):
+                data = find_service_data(service.name, container, scenario)
+                is_listed = may_run_once(service, data, scenario, self._services)
+            else:
+                is_listed = service.name in self._one_shots.likely_one_shots
+            if is_listed:
+                names.append(service.name)
+        return tuple(names)
+
     def _contains_variable_value(self, text: str) -> bool:
         return any(
             re.search(rf"(?<![A-Za-z0-9]){re.escape(value)}(?![A-Za-z0-9])", text)
@@ -138,8 +167,20 @@ class _StarterScenarioWriter:
         yield "# Everything but the stack is an assumption. Review it: the verdict depends on it."
         yield "simswarm: 1"
         yield from (f"{key}: {format_flow_style(value)}" for key, value in keys.items())
-        yield "title: A node loses power for a minute"
+        yield "title: One node at a time loses power for a minute"
         yield _format_line("begin: converged", "time 0 is when every task listens")
+
+    def format_declarations(self) -> Iterator[str]:
+        if absent := self._scenario.absent_files:
+            yield "# Not found here. Until they exist, runs use empty env files and dummy secrets."
+            yield f"missing_files: {format_flow_style(absent)}"
+        if self._listed:
+            yield _format_line(
+                f"one_shot: {format_flow_style(self._listed)}", "these run once, and exit with 0"
+            )
+        if names := self._one_shots.possible_servers:
+            yield "# These count as servers. If they run once, as a migration does, list them too:"
+            yield f"# one_shot: {format_flow_style((*self._listed, *names))}"
 
     def format_cluster(self) -> Iterator[str]:
         cluster, assumed = self._scenario.cluster, dict(self._assumed.get("cluster", {}))
@@ -149,20 +190,21 @@ class _StarterScenarioWriter:
                 yield f"# Older clients refuse the stack: add --set cluster.client={cluster.client}"
             return
         assumed.pop("node", None)
-        cpus, memory = cluster.node.cpus or DEFAULT_CPUS, cluster.node.memory or DEFAULT_MEMORY
-        boot = format_duration(DEFAULT_BOOT)
-        node = {"cpus": cpus // 10**9, "memory": f"{memory >> 30}g", "boot": boot}
         yield "cluster:"
         for role in ("managers", "workers"):
             comment = "enough to place every task" if assumed.pop(role, None) else ""
             yield _format_line(f"  {role}: {getattr(cluster, role)}", comment)
-        if (cpus, memory) != (DEFAULT_CPUS, DEFAULT_MEMORY):
-            yield "  # large enough for the stack's reservations and limits"
+        cpus = cluster.node.cpus or DEFAULT_CPUS
+        memory = cluster.node.memory or DEFAULT_MEMORY
+        size = {"cpus": cpus // 10**9, "memory": f"{memory >> 30}g"}
+        if (cpus, memory) == (DEFAULT_CPUS, DEFAULT_MEMORY):
+            node = format_flow_style(size | {"boot": format_duration(DEFAULT_BOOT)})
+            yield _format_line(f"  # node: {node}", "boot: the time until dockerd responds")
+        else:
+            comment = "large enough for the stack's reservations and limits"
+            yield _format_line(f"  node: {format_flow_style(size)}", comment)
         yield _format_line(
-            f"  node: {format_flow_style(node)}", "of each node; boot: time until dockerd responds"
-        )
-        yield _format_line(
-            f"  network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"
+            f"  # network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"
         )
         if cluster.client:
             yield _format_line(
@@ -181,117 +223,135 @@ class _StarterScenarioWriter:
             yield f"  {key}: {format_flow_style(value)}"
 
     def format_images(self) -> Iterator[str]:
-        server = {"listen": serialize_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}
-        default = self._scenario.image("")
-        times = {
-            key: serialize_distribution(duration)
-            for key, duration in default
-            if key in ("pull", "start")
-        }
         entries: dict[str, dict[str, Any]] = {}
-        hidden = []
         for service in self._services:
             image = service.spec.task.container.image
-            if self._contains_variable_value(image):
-                hidden.append(service.name)
-            else:
+            if not self._contains_variable_value(image):
                 image = next((entry for entry in entries if is_same_image(entry, image)), image)
-                entries.setdefault(image, dict(times)).update({} if service.is_job else server)
-                entries[image].update(self._assumed.get("images", {}).get(image, {}))
+                entries.setdefault(image, {}).update(self._list_image_defaults(service))
+        if not entries:
+            return
+        yield "# Runs assume these values. Uncomment `images`, and the entries that you correct."
         yield "# listen: the time until it accepts connections; `never` if it is not a server."
         yield "# sigterm: `drop` its open requests, `finish` them, or `ignore` the signal."
-        if hidden:
-            yield f"# The images of {', '.join(hidden)} are omitted: their names use variables."
-        yield "images:" if entries else "images: {}"
-        yield from (
-            f"  {format_scalar(image)}: {format_flow_style(keys)}"
-            for image, keys in entries.items()
-        )
+        yield "# images:"
+        for image, defaults in entries.items():
+            yield f"#   {format_scalar(image)}: {format_flow_style(defaults)}"
+
+    def _list_image_defaults(self, service: KnownService) -> dict[str, Any]:
+        """Return the assumed settings of an image that apply to a service's containers."""
+        defaults = {
+            key: serialize_distribution(duration)
+            for key, duration in self._scenario.image("")
+            if key in ("pull", "start")
+        }
+        forecast = forecast_service(service.spec, self._scenario)
+        if service.name in self._scenario.one_shot_services and not forecast.is_interpreted:
+            defaults["job"] = serialize_distribution(ONE_SHOT_TIME)
+        elif forecast.is_server:
+            defaults |= {"listen": serialize_distribution(LISTEN), "sigterm": forecast.sigterm}
+        return defaults
 
     def format_applications(self) -> Iterator[str]:
-        servers = [service for service in self._services if not service.is_job]
-        if servers:
-            yield "# calls: a request fails if one of these fails. Add those that the stack doesn't"
-            yield "# show. takes: processing time per request. Also: needs, capacity, retries."
-            yield "applications:"
-        for service in servers:
-            yield f"  {format_scalar(service.name)}:"
-            is_proxy = any(
-                traffic_flow.through == service.name for traffic_flow in self._inferred.flows
-            )
-            for key in ("calls", "resolve", "state"):
-                if assumption := self._assumptions.get(f"applications.{service.name}.{key}"):
-                    reason = (
-                        ""
-                        if self._contains_variable_value(assumption.reason)
-                        else assumption.reason
-                    )
-                    yield _format_line(
-                        f"    {key}: {self._format_value(service, key, assumption.value)}", reason
-                    )
-                elif key == "calls" and not is_proxy:
-                    yield _format_line("    calls: []", "none found")
-            yield f"    takes: {serialize_distribution(TAKES)}"
+        entries = {
+            service.name: lines
+            for service in self._services
+            if service.name not in self._scenario.one_shot_services and not service.is_job
+            if (lines := list(self._format_application(service)))
+        }
+        yield "# calls: a request fails if one of these fails. Add those that are missing."
+        takes = serialize_distribution(TAKES)
+        yield f"# Also: takes (time per request, {takes} by default), needs, capacity, retries."
+        yield "applications:" if entries else "# applications: {SERVICE: {calls: [OTHER]}}"
+        for name, lines in entries.items():
+            yield f"  {format_scalar(name)}:"
+            yield from lines
 
-    def _format_value(self, service: KnownService, key: str, text: str) -> str:
-        calls = self._inferred.applications[service.name].calls or ()
-        return (
-            format_flow_style([call.to or {"any_of": call.any_of} for call in calls])
-            if key == "calls"
-            else text
-        )
+    def _format_application(self, service: KnownService) -> Iterator[str]:
+        """Yield the calls that a service seems to make, and the advice for a proxy."""
+        inferred = self._inferred
+        for assumption in (*inferred.assumptions, *inferred.advice):
+            if assumption.key == f"applications.{service.name}.calls":
+                calls = inferred.applications[service.name].calls or ()
+                value = format_flow_style([call.to or {"any_of": call.any_of} for call in calls])
+            elif (
+                assumption.key == f"applications.{service.name}.resolve"
+                and assumption in inferred.advice
+            ):
+                value = assumption.value
+            else:
+                continue
+            reason = "" if self._contains_variable_value(assumption.reason) else assumption.reason
+            yield _format_line(f"    {assumption.field}: {value}", reason)
 
     def format_traffic(self) -> Iterator[str]:
         if not self._flows:
             yield "# No service publishes a port. For requests from inside the swarm, add:"
             yield "# traffic: [{to: SERVICE, via: vip, rate: 5/s}]"
             return
-        yield "# balancer: drops a node after this many failed checks. `dns` never drops one."
+        balancer = format_flow_style(CheckingBalancer().model_dump())
+        yield f"# Each flow is assumed to have `balancer: {balancer}`, which drops a failed node."
         yield "traffic:"
-        for flow_settings in self._flows:
-            balanced_flow = {**flow_settings, "balancer": CheckingBalancer().model_dump()}
-            yield f"  - {format_flow_style(balanced_flow)}"
+        yield from (f"  - {format_flow_style(flow)}" for flow in self._flows)
 
-    def _list_stateful_services(self) -> Sequence[KnownService]:
+    # ── events and expectations ──────────────────────────────────────────────────────────────
+
+    def _list_long_running_services(self) -> list[KnownService]:
+        excluded = {*find_short_lived_services(self._scenario), *self._one_shots.likely_one_shots}
+        return [service for service in self._services if service.name not in excluded]
+
+    def _list_stateful_services(self) -> list[KnownService]:
+        keys = {assumption.key for assumption in self._inferred.assumptions}
         return [
             service
-            for service in self._services
-            if f"applications.{service.name}.state" in self._assumptions
-            and isinstance(mode := service.spec.mode, Replicated)
-            and mode.replicas
+            for service in self._list_long_running_services()
+            if f"applications.{service.name}.state" in keys
+            and isinstance(service.spec.mode, Replicated)
         ]
 
-    def format_events(self) -> Iterator[str]:
-        called = [
-            callee
-            for name, application in self._inferred.applications.items()
-            for call in application.calls or ()
-            for host in call.names
-            for callee in self._services.resolve_from_caller(host, self._services.by_name[name])
-        ]
-        flow_services = [self._services.by_name[settings["to"]] for settings in self._flows]
-        with_data = self._list_stateful_services()
-        # the likeliest weak spot first: a database that another service needs
-        candidates = [
-            *(service for service in called if service in with_data),
-            *flow_services,
-            *self._services,
-        ]
-        running = (
-            candidate
-            for candidate in candidates
-            if not candidate.is_job and candidate.spec.mode != Replicated(0)
+    def _list_entry_services(self) -> list[str]:
+        """Return the proxies and targets of the flows, or else the likeliest entry point."""
+        if self._flows:
+            keys = ("to", "through")
+            return [flow[key] for flow in self._flows for key in keys if key in flow]
+        applications = self._inferred.applications
+        candidates = sorted(
+            self._list_long_running_services(),
+            key=lambda service: (
+                not has_proxy_labels(service),
+                not applications[service.name].calls,
+            ),
         )
-        victim = next((f"random(running({service.name}))" for service in running), "w1")
+        return [service.name for service in candidates[:1]]
+
+    def _plan_outages(self) -> dict[str, str]:
+        """Return the id of an event for each service that keeps data or receives requests."""
+        stateful = [service.name for service in self._list_stateful_services()]
+        victims = dict.fromkeys((*stateful, *self._list_entry_services()))
+        return {name: f"outage-{name.replace('.', '_')}" for name in victims}
+
+    def format_events(self) -> Iterator[str]:
+        targets = {id: f"random(running({name}))" for name, id in self._outages.items()}
         yield "events:"
-        outage = {"id": "outage", "at": "10s", "crash": victim, "for": "1m"}
-        yield f"  - {format_flow_style(outage)}"
+        for index, (id, target) in enumerate((targets or {"outage": "w1"}).items()):
+            at = format_duration(_FIRST_OUTAGE + index * _OUTAGE_PERIOD)
+            yield f"  - {format_flow_style({'id': id, 'at': at, 'crash': target, 'for': '1m'})}"
 
     def format_expectations(self) -> Iterator[str]:
         yield "expect:"
-        for flow_settings in self._flows:
-            limit = {"flow": flow_settings["name"], "failed_requests": "5%", "during": _WINDOW}
-            yield f"  - availability: {format_flow_style(limit)}"
         for service in self._list_stateful_services():
-            yield f"  - data_kept: {format_flow_style({'service': service.name})}"
-        yield "  - converged: {after: outage, within: 3m}"
+            # Otherwise the task is never replaced, which `converged` reports.
+            if service.restart.condition != RestartCondition.NONE:
+                yield f"  - data_kept: {format_flow_style({'service': service.name})}"
+        for victim, id in self._outages.items() or [("w1", "outage")]:
+            for flow in self._inferred.flows:
+                if victim in self._inferred.list_path(flow):
+                    limit = {
+                        "flow": flow.name,
+                        "failed_requests": "5%",
+                        "during": f"{id}..{id} + 2m",
+                    }
+                    yield f"  - name: {format_scalar(f'{flow.name} served after {id}')}"
+                    yield f"    availability: {format_flow_style(limit)}"
+            deadline = {"after": id, "within": format_duration(_OUTAGE_PERIOD)}
+            yield f"  - converged: {format_flow_style(deadline)}"

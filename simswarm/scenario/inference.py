@@ -33,7 +33,7 @@ from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.secrets_configs import fingerprint
-from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
+from simswarm.swarm.model.specs import RestartCondition, ServiceSpec
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
 ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
@@ -74,6 +74,16 @@ class InferenceResult:
             application.calls or application.needs for application in self.applications.values()
         )
         return calls or any(flow.through for flow in self.flows)
+
+    def list_path(self, flow: Flow) -> list[str]:
+        """Return the services that the requests of a flow need: proxy, targets and callees."""
+        path = find_flow_targets(flow, self.services)
+        for caller in path:
+            for call in self.applications.get(caller.name, Application()).calls or ():
+                for name in () if call.optional else call.names:
+                    callees = self.services.resolve_from_caller(name, caller)
+                    path += [callee for callee in callees if callee not in path]
+        return [*filter(None, [flow.through]), *(service.name for service in path)]
 
     def find_poller(self, service: str) -> Poller | None:
         """Return a service's inputs for polling, or None if the service uses DNS."""
@@ -317,7 +327,7 @@ class _ApplicationInferrer:
 
     def _survives_unresolved_names(self, proxy: KnownService) -> bool:
         """Return True if a proxy that exits on DNS failures at startup will eventually start."""
-        restart = proxy.spec.task.restart or RestartPolicy()
+        restart = proxy.restart
         flows = [flow for flow in self._flows if flow.through == proxy.name]
         return (
             restart.condition != RestartCondition.NONE
@@ -492,9 +502,10 @@ class _ApplicationInferrer:
         """Return True if a service is expected to serve requests, unlike a job or one-off task."""
         container = service.spec.task.container
         forecasts = [forecast_service(version, self._scenario) for version in service.versions]
-        if service.is_job or not any(forecast.is_server for forecast in forecasts):
+        runs_once = service.is_job or service.name in self._scenario.one_shot_services
+        if runs_once or not any(forecast.is_server for forecast in forecasts):
             return False
-        if (service.spec.task.restart or RestartPolicy()).condition == RestartCondition.ANY:
+        if service.restart.condition == RestartCondition.ANY:
             return True
         if (exit_code := forecasts[0].exit_code) is not None:
             return exit_code != 0

@@ -16,14 +16,14 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path as FilePath
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 
 from pydantic import Field
 
 from simswarm.docker.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.docker.compose.loader import FileKind
 from simswarm.scenario.grammar.forms import FrozenModel
-from simswarm.scenario.grammar.quantities import AnyText, Text
+from simswarm.scenario.grammar.quantities import AnyText, Flag, Text
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import Kept, NamedFiles
@@ -58,6 +58,8 @@ class Payload(FrozenModel):
     size: Annotated[int, Field(ge=0)] = 0
     base64: AnyText | None = None
     """The base64-encoded content of a config or env file."""
+    missing: Flag = False
+    """True if the file was absent, so that the content is a placeholder."""
 
 
 class Namespace(FrozenModel):
@@ -88,6 +90,8 @@ class Files(NamedTuple):
     """The namespace of a stack that is read from its files; a locked stack contains its own."""
     search_path: Sequence[FilePath] = ()
     """The directories in which to look for a referenced file before `base`."""
+    missing_files: Sequence[str] | Literal["any"] = ()
+    """The files that get a placeholder if they are absent, spelled as in the stack."""
 
     @property
     def folder(self) -> FilePath | None:
@@ -133,6 +137,8 @@ class StackFiles:
         self.kept: dict[str, dict[str, Any]] = {}
         """The payloads for a locked scenario."""
         self.missing: list[MissingFile] = []
+        self.spellings: Mapping[str, str] = {}
+        """The paths that contain variables, as written in the stack, by their expanded form."""
 
     def read(self, kind: FileKind, path: str) -> bytes:
         """Return the content of a file, or placeholder data if the content is redacted.
@@ -146,21 +152,29 @@ class StackFiles:
         except PayloadReadError as error:
             raise OSError(22, str(error)) from None
         self.budget.spend(len(content.data))
+        if content.kept.missing:
+            self.missing.append(MissingFile(kind, self.spellings.get(path, path)))
         self.kept.setdefault(kind, {})[path] = content.kept.model_dump(exclude_defaults=True)
         return content.data
 
     def _read_from_disk(self, kind: FileKind, path: str) -> SecretOrConfigData:
-        if not self._files.named.is_untrusted:
+        is_untrusted = self._files.named.is_untrusted
+        if not (is_untrusted or self._may_be_missing(path)):
             return _read_referenced_file(kind, path, self._files)
         with suppress(FileNotFoundError, NotADirectoryError):
             content = _read_referenced_file(kind, path, self._files)
-            # Swarm refuses an empty secret or config, so such a file is yet to be filled in.
-            if content.data or kind == "env_file":
+            # Swarm refuses an empty secret or config, so in a checkout it is yet to be filled in.
+            if content.data or kind == "env_file" or not is_untrusted:
                 return content
-        self.missing.append(MissingFile(kind, path))
         if kind == "env_file":
-            return build_secret_or_config_data("config", b"")
-        return build_secret_or_config_data("secret", _PLACEHOLDER_CONTENT)
+            data, kept = build_secret_or_config_data("config", b"")
+        else:
+            data, kept = build_secret_or_config_data("secret", _PLACEHOLDER_CONTENT)
+        return SecretOrConfigData(data, kept.model_copy(update={"missing": True}))
+
+    def _may_be_missing(self, path: str) -> bool:
+        listed = self._files.missing_files
+        return listed == "any" or path in listed or self.spellings.get(path) in listed
 
 
 def read_payload(

@@ -84,6 +84,11 @@ class ServiceData(Value, frozen=True):
     """The container path of a read-only mount that covers a data directory of the server."""
 
     @property
+    def is_store(self) -> bool:
+        """True for a database, or another program that is known to hold state."""
+        return self.image.holds in ("database", "store", "files")
+
+    @property
     def mounted(self) -> list[DataDirectory]:
         """The data directories that are on a mount of the service."""
         return [entry for entry in self.directories if entry.location.kind != "unmounted"]

@@ -26,7 +26,14 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
-from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec, list_tcp_ports
+from simswarm.swarm.model.specs import (
+    GlobalJob,
+    Port,
+    ReplicatedJob,
+    RestartPolicy,
+    ServiceSpec,
+    list_tcp_ports,
+)
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 
 _NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
@@ -85,6 +92,11 @@ class KnownService:
     def is_job(self) -> bool:
         """True if its tasks run to completion."""
         return isinstance(self.spec.mode, ReplicatedJob | GlobalJob)
+
+    @property
+    def restart(self) -> RestartPolicy:
+        """The restart policy of the initial spec, or the default policy."""
+        return self.spec.task.restart or RestartPolicy()
 
     def has_name(self, name: str, network: str) -> bool:
         """Return True if `name`, which may be `tasks.NAME`, refers to this service on a network."""

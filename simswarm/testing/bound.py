@@ -1,6 +1,7 @@
 """Calculates how long a swarm may take to converge after the last change and the last fault.
 
     bound = machines boot + a leader is elected + its nodes register again + lost tasks are replaced
+          + containers wait for their turn to start
           + each update completes (services in parallel): slot after slot, then monitoring
 
 Every part is the longest time that the scenario's own settings allow. Elections have no limit, so a
@@ -13,7 +14,7 @@ The convergence check itself is implemented in `runner/expectations/converged.py
 
 from __future__ import annotations
 
-from simswarm.scenario.containers import build_simulated_image
+from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.scenario.services import list_services_deployed_by_events
@@ -27,8 +28,9 @@ from simswarm.swarm.model.specs import (
     get_desired_task_count,
 )
 from simswarm.worlds.sim.distributions import U32, sampler
+from simswarm.worlds.sim.machine.engine import EXCLUSIVE_START_TIME
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, START_INTERVAL
-from simswarm.worlds.sim.machine.images import LISTEN, Images
+from simswarm.worlds.sim.machine.images import LISTEN, ONE_SHOT_TIME, Images
 
 ELECTION_ROUNDS = 2
 """The number of consecutive election rounds that the bound allows for."""
@@ -52,6 +54,8 @@ def compute_convergence_bound(scenario: Scenario) -> Duration:
     start_time = _compute_max_startup_time(scenario) + max(
         map(_get_health_check_interval, services), default=0
     )
+    # In the worst case, all tasks wait for their turn on one engine.
+    queued = EXCLUSIVE_START_TIME * sum(_count_max_slots(scenario, spec) for spec in services)
     replaced = (
         max((_get_restart_delay(service) for service in services), default=0)
         + start_time
@@ -60,7 +64,7 @@ def compute_convergence_bound(scenario: Scenario) -> Duration:
     updated = max(
         (_compute_update_time(scenario, service, start_time) for service in services), default=0
     )
-    return scenario.cluster.max_boot_time + election + session + grace + replaced + updated
+    return scenario.cluster.max_boot_time + election + session + grace + replaced + queued + updated
 
 
 def compute_max_container_lifetime(scenario: Scenario) -> Duration:
@@ -98,20 +102,27 @@ def _compute_update_time(
     if isinstance(mode, ReplicatedJob | GlobalJob):
         concurrent = mode.max_concurrent if isinstance(mode, ReplicatedJob) else slots
         rounds = -(-slots // max(1, min(concurrent, slots)))
-        exits = [
-            _get_upper_bound(image.exit.after) for image in _list_images(scenario) if image.exit
-        ]
-        exits += [_get_upper_bound(image.job) for image in _list_images(scenario) if image.job]
-        return rounds * (start_time + max(exits, default=0) + BATCHING_DELAY)
+        return rounds * (start_time + _compute_max_run_time(scenario) + BATCHING_DELAY)
     config = service.update or UpdateConfig(parallelism=1)
     at_once = config.parallelism or max(1, slots)
     grace = service.task.container.stop_grace
     stop = defaults.STOP_GRACE if grace is None else grace
-    if all(image.sigterm in (None, "drop") for image in _list_images(scenario)):
+    reactions = [image.sigterm for image in _list_images(scenario)]
+    if {forecast_service(service, scenario).sigterm, *reactions} <= {None, "drop"}:
         stop = min(stop, max(_get_upper_bound(image.stop) for image in _list_images(scenario)))
     slot = stop + start_time + 2 * BATCHING_DELAY + config.delay
+    if service.name in scenario.one_shot_services:
+        slot += _compute_max_run_time(scenario)
     monitor = defaults.UPDATE_MONITOR if config.monitor is None else config.monitor
     return -(-slots // at_once) * slot + max(monitor, config.delay + SECOND)
+
+
+def _compute_max_run_time(scenario: Scenario) -> Duration:
+    """Return the longest time for which the container of a job or a one-off command runs."""
+    times = [image.exit.after if image.exit else image.job for image in _list_images(scenario)]
+    if scenario.one_shot_services:
+        times.append(ONE_SHOT_TIME)
+    return max(map(_get_upper_bound, times))
 
 
 def _count_max_slots(scenario: Scenario, service: ServiceSpec) -> int:

@@ -1,4 +1,4 @@
-"""`simswarm init STACK` writes a scenario that makes all assumptions explicit."""
+"""`simswarm init STACK` writes a scenario that tests what it expects, and states no defaults."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import check, load_scenario
 
 SHOP = Path(__file__).resolve().parents[1] / "data" / "shop-behind-traefik.yml"
+OWN_STACKS = SHOP.parent / "own-stacks"
 SCENARIO = Path("scenario.yaml")
 WITH_VARIABLES = """\
 version: "3.9"
@@ -31,12 +32,12 @@ def in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def test_nothing_is_left_to_infer_or_to_warn_of():
+def test_the_scenario_has_the_inferred_calls_and_no_warning():
     shutil.copy(SHOP, "shop.yml")
     assert run(["init", "shop.yml"]) == 0
     scenario = load_scenario(SCENARIO)
     assert check(SCENARIO) == []
-    assert (infer_applications(scenario).assumptions, scenario.assumed) == ((), ())
+    assert scenario.assumed == ()
     assert [(flow.to.name, flow.through) for flow in scenario.traffic] == [("web", "proxy")]
     assert [call.to for call in scenario.applications["web"].calls] == ["db"]
     assert "# DB_HOST=db" in SCENARIO.read_text()
@@ -86,7 +87,7 @@ services:
       resources: {{reservations: {{memory: {db}}}}}
 """)
     assert run(["init"]) == 0
-    assert f"node: {{cpus: 4, memory: {size}," in SCENARIO.read_text()
+    assert f"node: {{cpus: 4, memory: {size}" in SCENARIO.read_text()
     assert check(SCENARIO) == []
 
 
@@ -130,10 +131,93 @@ def test_a_stack_with_a_job_gets_a_newer_client_and_a_job_that_ends():
     )
     assert run(["init"]) == 0
     assert check(SCENARIO) == []
-    assert load_scenario(SCENARIO).images["job:1"].job is not None
+    assert simswarm.run(SCENARIO).result["services"]["job"]["completed"] == 1
 
 
 def test_running_a_stack_file_points_to_init(capsys):
     shutil.copy(SHOP, "shop.yml")
     assert run(["run", "shop.yml"]) == 2
     assert "simswarm init shop.yml" in capsys.readouterr().err
+
+
+def init_services(services, **keys):
+    Path("stack.yml").write_text(yaml.safe_dump({"version": "3.9", "services": services, **keys}))
+    assert run(["init", "stack.yml"]) == 0
+    return load_scenario(SCENARIO)
+
+
+def list_verdicts(source):
+    results = simswarm.run(source).result["expectations"]
+    return {result["name"]: result["verdict"] for result in results}
+
+
+def test_calls_are_inferred_although_no_service_publishes_a_port():
+    assert run(["init", str(OWN_STACKS / "behind-a-proxy.yml"), "--out", str(SCENARIO)]) == 0
+    assert [call.to for call in load_scenario(SCENARIO).applications["wiki"].calls] == ["db"]
+    assert list_verdicts(SCENARIO)["db keeps its data"] == "fail"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stack", [SHOP, *sorted(OWN_STACKS.glob("*.yml"))], ids=lambda p: p.stem)
+def test_the_verdicts_do_not_depend_on_the_written_images_and_applications(stack):
+    shutil.copy(stack, "stack.yml")
+    assert run(["init"]) == 0
+    data = yaml.safe_load(SCENARIO.read_text())
+    bare = {key: data[key] for key in data if key not in ("images", "applications")}
+    verdicts = list_verdicts(SCENARIO)
+    assert verdicts == list_verdicts(bare)
+    assert "fail" in verdicts.values()
+
+
+def test_the_verdict_lists_the_defaults_as_assumptions():
+    init_services({"web": {"image": "web:1", "ports": ["80:80"]}})
+    assumed = " ".join(simswarm.run(SCENARIO).result["model"]["assumptions"])
+    for setting in (".listen=", ".start=", ".takes=", ".balancer=", ".boot="):
+        assert setting in assumed
+
+
+def test_each_service_with_data_loses_its_node():
+    def pinned(node):
+        deploy = {"placement": {"constraints": [f"node.hostname == {node}"]}}
+        return {"image": "redis:7", "volumes": [f"{node}:/data"], "deploy": deploy}
+
+    services = {"first": pinned("w1"), "second": pinned("w2"), "web": {"image": "web:1"}}
+    init_services(services, volumes={"w1": {}, "w2": {}})
+    results = simswarm.run(SCENARIO).result["expectations"]
+    kept = [result["message"] for result in results if result["kind"] == "data_kept"]
+    assert kept == ["1 new task started with the existing data"] * 2
+
+
+def test_a_database_that_is_never_restarted_fails_instead_of_keeping_its_data():
+    deploy = {"restart_policy": {"condition": "none"}}
+    db = {"image": "mysql:8", "volumes": ["/srv/db:/var/lib/mysql"], "deploy": deploy}
+    init_services({"db": db})
+    assert list_verdicts(SCENARIO) == {"converged": "fail"}
+
+
+def test_one_off_commands_are_listed_and_not_expected_to_keep_data():
+    def limited(command, **policy):
+        return {"image": "app:1", "command": command, "deploy": {"restart_policy": policy}}
+
+    volumes = {"volumes": ["/srv/app:/data"]}
+    pinned = {"deploy": {"placement": {"constraints": ["node.hostname == w1"]}}}
+    scenario = init_services(
+        {
+            "app": {"image": "app:1", **volumes, **pinned},
+            "owner": limited("chown -R app /data", condition="on-failure") | volumes,
+            "greet": limited("echo hello", condition="none"),
+            "backup": limited("tar c /data", delay="24h") | volumes,
+            "worker": limited("./work", condition="on-failure"),
+        }
+    )
+    assert scenario.one_shot == ("greet", "owner")
+    assert "# one_shot: [greet, owner, worker]" in SCENARIO.read_text()
+    assert list_verdicts(SCENARIO) == {"app keeps its data": "pass", "converged": "pass"}
+
+
+def test_absent_files_are_declared_as_the_stack_spells_them():
+    Path("here.env").write_text("A=1\n")
+    web = {"image": "web:1", "env_file": ["here.env", "${DIR:-/srv}/web.env"], "secrets": ["key"]}
+    scenario = init_services({"web": web}, secrets={"key": {"file": "./key.txt"}})
+    assert sorted(scenario.missing_files) == ["${DIR:-/srv}/web.env", "./key.txt"]
+    assert run(["run", str(SCENARIO)]) == 0

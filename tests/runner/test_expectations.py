@@ -32,6 +32,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, ServiceSpec, TaskSpec
 from simswarm.swarm.store import Created, Updated
+from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.network.faults import Condition, LinkFault
 
 
@@ -39,6 +40,7 @@ class World:
     """A world without faults, and what a monitor sees of it."""
 
     hosts = dict.fromkeys(("m1", "m2", "m3", "w1", "w2"))
+    images = Images()
     committed_lost = 0
     logs_diverged_at = None
     cut: tuple[str, ...] = ()

@@ -147,3 +147,22 @@ def test_a_start_is_measured_only_if_the_node_has_not_changed_since(node_update,
     text = SwarmCopy(snapshot, with_env=False, with_configs=False).files()["scenario.yaml"].decode()
     assert ("start" in yaml.safe_load(text)["copy"]["services"]["bridged"]) == is_measured
     assert ("its nodes have changed" in text) != is_measured
+
+
+@pytest.mark.slow
+def test_a_copy_with_a_finished_migration_converges(tmp_path, monkeypatch):
+    (tmp_path / "real.yaml").write_text("""simswarm: 1
+cluster: {managers: 1, workers: 0}
+stack:
+  services:
+    web: {image: "app:1"}
+    migrate: {image: "app:1", deploy: {restart_policy: {condition: on-failure}}}
+one_shot: [migrate]""")
+    with served(tmp_path / "real.yaml") as server:
+        server.advance("45s")
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        snapshot = read_swarm(None)
+    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
+        (tmp_path / name).write_bytes(content)
+    expect = [{"converged": {"within": "30s"}}]
+    assert simswarm.run(tmp_path / "scenario.yaml", set={"expect": expect}).verdict == "pass"

@@ -54,6 +54,11 @@ class Measurement(NamedTuple):
     ends_soon: bool = False
     """True if the service's tasks complete successfully within `SHORT_JOB` and aren't restarted."""
 
+    @property
+    def has_run_once(self) -> bool:
+        """True if a service that isn't a job has exited with code 0, and wasn't restarted."""
+        return "exit" in self.keys and not self.failure
+
 
 def measure_service(
     spec: ServiceSpec,

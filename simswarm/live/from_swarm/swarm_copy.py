@@ -79,7 +79,10 @@ class SwarmCopy:
             if measured[spec.name].is_image_missing
         } - running
         scenario = self._build_scenario({"begin": "converged", "stack": f"./{STACK_FILE}"}, {})
-        scenario |= omit_empty(images={image: {"pull": "missing"} for image in sorted(missing)})
+        scenario |= omit_empty(
+            one_shot=[name for name in measured if measured[name].has_run_once],
+            images={image: {"pull": "missing"} for image in sorted(missing)},
+        )
         text = format_scenario_data(scenario) + self._format_node_states() + _SERVICES_HEAD
         for spec in self._stack.specs.values():
             keys = {} if spec.task.container.image in missing else measured[spec.name].keys

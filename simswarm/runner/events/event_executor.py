@@ -149,6 +149,7 @@ class EventExecutor:
         if event.action.properties.is_fault or (event.registry and event.registry.down):
             self._firing.fault_began = self._world.t
             self.fault_times.append(self._world.t)
+        self._world.images.one_shot.update(event.one_shot_services)
         done = self._dispatch_action(event, event.action)
         self._firings[number] = count  # Only now: the number of a refused event is used again.
         self._instant_faults.check_after(event, self._world.t)

@@ -1,8 +1,9 @@
 """Checks the `converged` expectation: the swarm has reached its desired state and stays in it.
 
 Every service has exactly its desired tasks of the current spec, their containers really run, and no
-update is in progress. There is a leader, and every node that reaches it is ready. All this must
-last for the monitoring period; the verdict gets the time at which it began.
+update is in progress. Jobs and one-off commands are complete instead. There is a leader, and every
+node that reaches it is ready. All this must last for the monitoring period; the verdict gets the
+time at which it began.
 
 A node that is cut off or paused looks healthy until its heartbeats time out. While such a node has
 tasks of the services, convergence is not confirmed: either Swarm notices the loss and replaces the
@@ -18,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import filterfalse
 
 from simswarm.runner.expectations.checker import (
     EventuallyChecker,
@@ -150,10 +152,11 @@ class StabilityTracker:
         """Return what convergence waits for although all tasks run, or an empty string."""
         view, selected = self._view, self._get_selected_services() or ()
         for service in selected:
-            if service.is_job and view.is_settled(service):
+            runs_once = service.is_job or view.is_one_shot(service)
+            if runs_once and view.is_settled(service):
                 continue
             running = min(service.up_to_date, view.count_running_containers(service))
-            if service.is_job or service.updating or running < service.desired:
+            if runs_once or service.updating or running < service.desired:
                 return ""
         for service in selected:
             if not view.is_settled(service):
@@ -176,8 +179,8 @@ class StabilityTracker:
 
     def describe_abandoned_nodes(self) -> list[str]:
         """Return a remark for each global service that has converged without some of its nodes."""
-        services = self._get_selected_services() or ()
-        remarks = map(self._view.committed.describe_abandoned_nodes, services)
+        servers = filterfalse(self._view.is_one_shot, self._get_selected_services() or ())
+        remarks = map(self._view.committed.describe_abandoned_nodes, servers)
         reason = (
             "under its restart policy, Swarm neither restarts such a task nor counts it as desired"
         )
@@ -196,6 +199,12 @@ class StabilityTracker:
             return f"{service.name} is being updated"
         if service.is_job:
             return f"{service.name} {service.completed}/{service.desired} complete"
+        if self._view.is_one_shot(service):
+            hint = "" if service.may_end else " (its restart condition is any, so it runs again)"
+            return f"{service.name} hasn't completed{hint}"
+        if self._view.has_completed(service):
+            hint = "if it is meant to run once, list it under one_shot"
+            return f"{self._format_task_count(service)} ({hint})"
         if nodes := self._view.committed.find_nodes_missing_task(service):
             return f"{service.name} is not running on {', '.join(nodes)}"
         if self._count_current_tasks(service) == service.desired:

@@ -289,6 +289,29 @@ class CommittedState:
         is_global = service is not None and service.is_per_node
         return f"{task.service_name}.{self.node_name(task.node_id) if is_global else task.slot}"
 
+    def list_slots(self, service: ServiceFacts) -> list[list[Task]]:
+        """Return the tasks of each slot, oldest first. A global service has a slot on each node."""
+        slots: dict[tuple[int, str], list[Task]] = {}
+        for task in sorted(service.tasks.values(), key=lambda task: self.times[task.id].created):
+            if task.desired_state is not TaskState.REMOVE:
+                node = self.node_name(task.node_id) if service.is_per_node else ""
+                slots.setdefault((task.slot, node), []).append(task)
+        if service.is_per_node:
+            # A node that is down or drained is not expected to run a task.
+            nodes = self.nodes.values()
+            eligible = {facts.node.name for facts in nodes if facts.is_eligible(service)}
+            slots = {place: tasks for place, tasks in slots.items() if place[1] in eligible}
+        return [tasks for _, tasks in sorted(slots.items())]
+
+    def count_slots(self, service: ServiceFacts) -> int:
+        """Return a service's replicas, or for a global service the number of its eligible nodes.
+
+        The managers' own count leaves out the nodes whose task has ended and isn't restarted.
+        """
+        if service.is_per_node:
+            return sum(facts.is_eligible(service) for facts in self.nodes.values())
+        return service.desired
+
     def find_nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
         return [] if service.may_end else self._find_nodes_without_task(service)

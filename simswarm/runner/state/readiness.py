@@ -11,14 +11,12 @@ from __future__ import annotations
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.view import ClusterView
-from simswarm.swarm.model.objects import TaskState
-from simswarm.swarm.model.specs import RestartCondition
 
 
 def find_unready_services(view: ClusterView) -> dict[str, str]:
     """Return an explanation for each service whose tasks aren't all running and listening.
 
-    A job must be complete. A container that starts no server only needs to run.
+    Jobs and one-off commands must be complete. A container without a server only needs to run.
     """
     not_listening = {
         container.service: container
@@ -29,38 +27,23 @@ def find_unready_services(view: ClusterView) -> dict[str, str]:
     for name, service in sorted(view.committed.services_by_name.items()):
         if service.updating:
             reasons[name] = f"{name} is being updated"
-        elif _is_completed_one_shot_service(view, service):
+        elif _has_exited_as_forecast(view, service):
             continue
-        elif not view.is_settled(service) or _is_missing_node_tasks(view, service):
-            reasons[name] = (
-                f"{name} is not complete" if service.is_job else f"{name} hasn't settled"
-            )
+        elif not view.is_settled(service) or service.desired < view.committed.count_slots(service):
+            runs_once = service.is_job or view.is_one_shot(service)
+            reasons[name] = f"{name} is not complete" if runs_once else f"{name} hasn't settled"
         elif name in not_listening:
             reasons[name] = f"{name} doesn't listen on {not_listening[name].node}"
     return reasons
 
 
-def _is_completed_one_shot_service(view: ClusterView, service: ServiceFacts) -> bool:
-    """Return True for a one-shot service whose tasks exited with 0 and are not restarted."""
-    task, states = (
-        service.service.spec.task,
-        [service_task.status.state for service_task in service.tasks.values()],
+def _has_exited_as_forecast(view: ClusterView, service: ServiceFacts) -> bool:
+    """Return True if a service has completed, and its command or its image says that it would."""
+    return (
+        not service.is_job
+        and view.has_completed(service)
+        and view.forecast(service.service.spec).exit_code == 0
     )
-    if service.is_job or task.restart is None or task.restart.condition is RestartCondition.ANY:
-        return False
-    is_finished = not service.wanted and states.count(TaskState.COMPLETE) >= max(1, service.desired)
-    return is_finished and view.forecast(service.service.spec).exit_code == 0
-
-
-def _is_missing_node_tasks(view: ClusterView, service: ServiceFacts) -> bool:
-    """Return True if a global service or job has fewer tasks than eligible nodes.
-
-    The managers' desired count omits tasks that aren't created yet, or ended without a restart.
-    """
-    if not service.is_per_node:
-        return False
-    eligible = sum(facts.is_eligible(service) for facts in view.committed.nodes.values())
-    return service.desired < eligible
 
 
 def describe_stale_tables(view: ClusterView) -> str:

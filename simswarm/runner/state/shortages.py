@@ -36,13 +36,13 @@ def find_shortages(view: ClusterView, trace: Iterable[TraceRecord]) -> dict[str,
 
 def _describe_shortage(view: ClusterView, service: ServiceFacts) -> str:
     """Summarize a service's missing tasks; return "" if none are missing or a job is running."""
-    name, desired = service.name, service.desired
+    name = service.name
+    desired = view.committed.count_slots(service)
     running = view.truth.healthy.get(name, 0)
-    if service.is_per_node:
-        # The managers' own count leaves out nodes whose task has ended and isn't restarted.
-        desired = sum(facts.is_eligible(service) for facts in view.committed.nodes.values())
-        if not (desired or running or service.completed):
-            return f"{name} has no task"
+    if service.is_per_node and not (desired or running or service.completed):
+        return f"{name} has no task"
+    if view.is_one_shot(service):
+        return "" if running or view.has_completed(service) else f"{name} hasn't completed"
     tasks = plural(desired, "task")
     if service.is_job:
         is_stuck = service.completed < desired and not running
@@ -66,7 +66,9 @@ def _collect_node_causes(trace: Iterable[TraceRecord]) -> dict[str, str]:
 def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[str, str]) -> str:
     """Explain why a service's first missing replica isn't running, and count the other ones."""
     idle = [
-        tasks for tasks in list_slots(view, service) if is_slot_unserved(view, service, tasks[-1])
+        tasks
+        for tasks in view.committed.list_slots(service)
+        if is_slot_unserved(view, service, tasks[-1])
     ]
     nodes = view.committed.nodes.values()
     parts = [] if view.has_working_leader() else ["there is no leader"]
@@ -88,22 +90,6 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
     return "; ".join(parts) or "the managers haven't created the remaining tasks yet"
 
 
-def list_slots(view: ClusterView, service: ServiceFacts) -> list[list[Task]]:
-    """Return the tasks of each slot, oldest first. A global service has a slot on each node."""
-    committed = view.committed
-    slots: dict[tuple[int, str], list[Task]] = {}
-    for task in sorted(service.tasks.values(), key=lambda task: committed.times[task.id].created):
-        if task.desired_state is not TaskState.REMOVE:
-            node = committed.node_name(task.node_id) if service.is_per_node else ""
-            slots.setdefault((task.slot, node), []).append(task)
-    if service.is_per_node:
-        # A node that is down or drained is not expected to run a task.
-        nodes = committed.nodes.values()
-        eligible = {facts.node.name for facts in nodes if facts.is_eligible(service)}
-        slots = {place: tasks for place, tasks in slots.items() if place[1] in eligible}
-    return [tasks for _, tasks in sorted(slots.items())]
-
-
 def explain_forgotten_tasks(service: ServiceFacts) -> str:
     """Return a remark with the remedy if the scheduler may have forgotten a task, or else ""."""
     for task in service.tasks.values():
@@ -121,9 +107,9 @@ def _may_be_forgotten(service: ServiceFacts, task: Task) -> bool:
 
 
 def is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> bool:
-    """Return True if a slot's newest task is neither healthy nor a completed job task."""
+    """Return True if a slot's newest task is neither healthy nor complete as intended."""
     state = task.status.state
-    if service.is_job and state is TaskState.COMPLETE:
+    if (service.is_job or view.is_one_shot(service)) and state is TaskState.COMPLETE:
         return False
     container = view.truth.containers.get((view.committed.node_name(task.node_id), task.id))
     return state is not TaskState.RUNNING or container is None or not container.healthy

@@ -21,7 +21,7 @@ from simswarm.scenario.containers import sketch_container
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.model.objects import Network
+from simswarm.swarm.model.objects import Network, TaskState
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
@@ -268,10 +268,25 @@ class ClusterView:
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """Return True if a service has converged in both the Raft store and its containers."""
+        if self.is_one_shot(service):
+            return self.has_completed(service)
         return (
             service.settled
             and self.count_running_containers(service) == (0 if service.is_job else service.desired)
             and not self.committed.find_nodes_missing_task(service)
+        )
+
+    def is_one_shot(self, service: ServiceFacts) -> bool:
+        """Return True if a service is listed under `one_shot`, and isn't a job."""
+        return service.name in self._world.images.one_shot and not service.is_job
+
+    def has_completed(self, service: ServiceFacts) -> bool:
+        """Return True if each slot's newest task has exited with 0, and won't be restarted."""
+        if service.wanted or service.unsettled or service.updating:
+            return False
+        newest = [tasks[-1] for tasks in self.committed.list_slots(service)]
+        return len(newest) >= self.committed.count_slots(service) and all(
+            task.status.state is TaskState.COMPLETE and service.is_current(task) for task in newest
         )
 
     def is_cluster_ready(self) -> bool:

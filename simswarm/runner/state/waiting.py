@@ -69,9 +69,10 @@ def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
         total += task.container.health.interval or CHECK_INTERVAL
     if task.restart is not None:
         total += task.restart.delay or 0
-    if image.exit is not None and config.is_job:
-        total += get_duration_upper_bound(image.exit.after)
-    if forecast.server_start or (config.is_job and forecast.exit_code is not None):
+    runs_once = config.is_job or image.is_one_shot
+    if runs_once and (exit := image.exit or image.get_default_exit(config)):
+        total += get_duration_upper_bound(exit.after)
+    if forecast.server_start or (runs_once and forecast.exit_code is not None):
         total += forecast.sleep_time
     total += task.container.stop_grace or 0
     if isinstance(mode, ReplicatedJob):

@@ -24,7 +24,6 @@ from simswarm.runner.state.shortages import (
     explain_forgotten_tasks,
     format_name,
     is_slot_unserved,
-    list_slots,
 )
 from simswarm.runner.state.stalled_store import has_uncommitted_entries
 from simswarm.runner.state.stuck_tasks import (
@@ -180,7 +179,7 @@ def _explain_pause(view: ClusterView, service: ServiceFacts) -> Wait:
 
 def _find_unserved_tasks(view: ClusterView, service: ServiceFacts) -> list[Task]:
     """Return the newest task of each slot that has no healthy container, or whose node is lost."""
-    newest = [tasks[-1] for tasks in list_slots(view, service)]
+    newest = [tasks[-1] for tasks in view.committed.list_slots(service)]
     if job := service.service.job:
         newest = [task for task in newest if task.job_iteration == job.iteration]
     return [

@@ -18,6 +18,7 @@ from simswarm.scenario.assumptions import (
     Assumption,
 )
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
+from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.write import format_flow_style as one_line
@@ -29,8 +30,13 @@ from simswarm.scenario.service_data import find_service_data
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.specs import ServiceSpec
-from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
-from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
+from simswarm.worlds.sim.machine.images import (
+    DEFAULT_SIGTERM,
+    LISTEN,
+    ONE_SHOT_TIME,
+    Sigterm,
+    find_matching_image_name,
+)
 from simswarm.worlds.sim.machine.shell import Shell, health_check_passes
 
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
@@ -105,15 +111,23 @@ def collect_assumptions(
 ) -> list[Assumption]:
     """Return the values that a run had to assume because its scenario doesn't specify them."""
     return [
+        *_find_missing_files(scenario),
         *inferred.assumptions,
         *_find_unknown_calls(scenario, inferred, usage),
-        *_find_image_assumptions(scenario, usage),
+        *_find_image_assumptions(scenario, inferred.services, usage),
+        *_find_one_shot_assumptions(scenario, inferred.services),
         *_find_memory_assumptions(scenario, usage),
         *_find_data_assumptions(scenario),
         *_find_request_assumptions(inferred, usage),
         *_find_arp_assumptions(usage),
         *cluster_assumptions(scenario),
     ]
+
+
+def _find_missing_files(scenario: Scenario) -> Iterator[Assumption]:
+    if scenario.absent_files:
+        reason = "an absent env file is empty, and a secret or config has placeholder content"
+        yield Assumption("missing_files", one_line(scenario.absent_files), reason)
 
 
 def _find_unknown_calls(
@@ -130,18 +144,44 @@ def _find_unknown_calls(
             yield Assumption(f"applications.{service}.calls", "[]", UNKNOWN_CALLS)
 
 
-def _find_image_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:
+def _find_image_assumptions(
+    scenario: Scenario, services: Services, usage: Usage
+) -> Iterator[Assumption]:
     for name in sorted(usage.pulled):
         image = scenario.images.get(name, ImageBehaviour())
         measured = _get_measured_times(name, scenario)
         if name in usage.started and image.listen is None and "listen" not in measured:
             yield Assumption(format_image_key(name, "listen"), str(serialize_distribution(LISTEN)))
         if name in usage.started and image.sigterm is None:
-            yield Assumption(format_image_key(name, "sigterm"), SimulatedImage().sigterm)
+            sigterm = _get_assumed_sigterm(name, scenario, services)
+            yield Assumption(format_image_key(name, "sigterm"), sigterm)
         for field in (time for time in image.defaulted_timings if time not in measured):
             yield Assumption(
                 format_image_key(name, field), str(serialize_distribution(getattr(image, field)))
             )
+
+
+def _get_assumed_sigterm(image: str, scenario: Scenario, services: Services) -> Sigterm:
+    """Return `ignore` if the commands of all services with this image ignore SIGTERM."""
+    reactions = {
+        forecast_service(service.spec, scenario).sigterm
+        for service in services
+        if image == find_matching_image_name(service.spec.task.container.image, [image])
+    }
+    return "ignore" if reactions == {"ignore"} else DEFAULT_SIGTERM
+
+
+def _find_one_shot_assumptions(scenario: Scenario, services: Services) -> Iterator[Assumption]:
+    """Yield the run time of each one-off command for which the scenario gives none."""
+    for name in dict.fromkeys(scenario.one_shot_services):
+        if (service := services.by_name.get(name)) is None:
+            continue
+        behaviour = scenario.behaviour(service.spec)
+        is_stated = behaviour.exit is not None or behaviour.job is not None
+        if not (is_stated or forecast_service(service.spec, scenario).is_interpreted):
+            image = find_matching_image_name(service.spec.task.container.image, scenario.images)
+            time = str(serialize_distribution(ONE_SHOT_TIME))
+            yield Assumption(format_image_key(image, "job"), time, f"{name} runs once")
 
 
 def _find_memory_assumptions(scenario: Scenario, usage: Usage) -> Iterator[Assumption]:

@@ -46,6 +46,8 @@ def suggest_key(unknown: str, valid: Collection[str]) -> str:
     """Return a hint naming a valid synonym or similarly spelled key, or "" if there is none."""
     if unknown in REMOVED_EXTENSIONS:
         return "this key was removed with its checks; use `expect`, such as `converged`"
+    if unknown == "one_shot":
+        return "write 'one_shot' at the top level of the scenario, or directly under x-simswarm"
     key = _find_intended_key(unknown, valid)
     return f"did you mean '{key}'?" if key else ""
 

@@ -169,6 +169,18 @@ def load_interactive_scenario(source: str | FilePath, settings: Settings) -> Sce
     return require_valid(*loader.run(settings)).scenario
 
 
+def load_with_missing_files(source: str, settings: Settings) -> Scenario:
+    """Load a scenario as if its `missing_files` listed every file that its stacks refer to.
+
+    Raises:
+        ScenarioErrors: The scenario is invalid.
+    """
+    loader = _Loader(
+        read_document(source), NamedFiles.for_source(source), allows_missing_files=True
+    )
+    return require_valid(*loader.run(settings), runnable=False).scenario
+
+
 def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) -> Scenario:
     """Load a locked scenario with overriding settings, which may refer to files in `folder`.
 
@@ -320,7 +332,9 @@ class _Loader:
         as_written: bool = False,
         is_interactive: bool = False,
         fill_variables: FillVariables | None = None,
+        allows_missing_files: bool = False,
     ) -> None:
+        self._allows_missing_files = allows_missing_files
         self._is_interactive = is_interactive
         self._read_document, self._named, self._keep_secrets = document, named, keep_secrets
         self._as_written, self._fill_variables = as_written, fill_variables
@@ -514,6 +528,7 @@ class _Loader:
             variables=environment.values,
             client=get_client_and_engine_versions(prepared.get("cluster")),
             fill_variables=self._fill_variables,
+            missing_files="any" if self._allows_missing_files else _get_missing_files(prepared),
         )
         stacks = StackReader(self._read_document, settings)
         unread, prepared = prepared, stacks.load_referenced_files(prepared)
@@ -662,6 +677,12 @@ def _drop_unknown_extension_keys_in_list(value: Any) -> Any:
         else item
         for item in value
     ]
+
+
+def _get_missing_files(data: Mapping[str, Any]) -> list[str]:
+    """Return the paths under `missing_files`; the model reports values of the wrong type."""
+    value = data.get("missing_files") or []
+    return [str(path) for path in (value if isinstance(value, list | tuple) else [value])]
 
 
 def _expand_shorthands(data: dict[str, Any]) -> dict[str, Any]:

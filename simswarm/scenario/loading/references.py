@@ -142,6 +142,7 @@ def find_reference_errors(reading: Reading) -> list[Problem]:
     checker = _ReferenceChecker(reading, names)
     checker.check_begin()
     checker.check_image_entries()
+    checker.check_one_shot()
     checker.check_events()
     checker.check_cycles()
     checker.check_expectations()
@@ -234,6 +235,20 @@ class _ReferenceChecker:
             if images[first] != behaviour:
                 message = f"'{name}' and '{first}' are the same image, but their entries differ"
                 self._report_problem("E003", message, ("images", name), "merge the two entries")
+
+    def check_one_shot(self) -> None:
+        """Report the entries of `one_shot` that name no service."""
+        scenario = self._reading.scenario
+        services = self._names.services
+        has_calls = any(event.call for event in scenario.events)  # They can create any service.
+        # A scenario without services describes the swarm for a session, which creates them later.
+        if self._reading.is_incomplete or not services or has_calls:
+            return
+        for name in scenario.one_shot or ():
+            if name not in services:
+                hint = did_you_mean(name, services) or self._names.format_known_names("service")
+                place = self._reading.find_position(name, ("one_shot",))
+                self._report_problem("E180", f"there is no service '{name}'", place, hint)
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
 

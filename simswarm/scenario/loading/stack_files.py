@@ -11,7 +11,9 @@ stacks are located by `scenario/loading/stacks.py`.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import chain
 from typing import Any, NamedTuple
 
 from pydantic import ValidationError
@@ -25,18 +27,25 @@ from simswarm.docker.compose.model import Config, Purpose, StackRefusal
 from simswarm.docker.compose.prefixes import apply_stack_name
 from simswarm.docker.compose.stack_services import InvalidEnumValue, build_service_specs
 from simswarm.docker.compose.stacks import (
+    add_stack_prefix,
     build_network_spec,
     find_used_networks,
 )
-from simswarm.docker.compose.variables import VariableUse, find_empty_variables, find_variable_uses
+from simswarm.docker.compose.variables import (
+    VariableUse,
+    find_empty_variables,
+    find_variable_uses,
+    interpolate,
+)
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS, TOO_MANY_REPLICAS
-from simswarm.files.problems import Problem, ScenarioHint
+from simswarm.files.problems import Problem, ScenarioHint, did_you_mean
 from simswarm.files.yamltext import Document, Path, ZeroPaddedInt
 from simswarm.scenario.model.stack_settings import StackSettings
 from simswarm.scenario.secrets_configs import Files, LockedFiles, MissingFile, Namespace, StackFiles
 from simswarm.scenario.size_budget import MeteredVariables
+from simswarm.scenario.text.translate import Translator
 from simswarm.scenario.unset_variables import UnsetVariable
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
@@ -54,7 +63,7 @@ FOLDER = "/stack"
 """The directory in which every stack file appears to be located in a simulation."""
 LOCKED = "x-simswarm"
 """The key under which a locked scenario embeds a stack's additional files. In a stack file, it
-contains the `StackSettings`, which only the audit reads.
+contains the `StackSettings`.
 """
 _SILENTLY_IGNORED = {
     "oom_score_adj": "`docker stack deploy` doesn't send it; use `docker service update "
@@ -65,6 +74,7 @@ _SILENTLY_IGNORED = {
 """Keys that docker silently ignores, each with a hint."""
 _REFUSALS = ("E160", "E161", "E164")
 _NEWER_CLIENT_HINT = "set cluster.client: 28 in the scenario, or --client 28 for check and plan"
+_MISSING_FILE_HINT = "if only your servers have the file, list it in a scenario's missing_files"
 _KEYS_BY_FIELD: Mapping[str, Path] = {
     "image": ("image",),
     "mounts": ("volumes",),
@@ -109,6 +119,8 @@ class LoadedStack(NamedTuple):
     """The uses of variables that got placeholders (see `Files.fill_variables`)."""
     missing_files: tuple[MissingFile, ...] = ()
     """The files that got placeholders."""
+    one_shot: tuple[str, ...] | None = None
+    """The names of the `services` that the stack lists as `one_shot`; None if it has no list."""
 
     @property
     def has_errors(self) -> bool:
@@ -180,6 +192,7 @@ def _read_with_client_version(
     content: Mapping[str, Any] = {}
     unset: list[UnsetVariable] = []
     missing: list[MissingFile] = []
+    one_shot: tuple[str, ...] | None = None
     try:
         compose_files, locked = _extract_compose_files(sources)
         namespace = namespace or locked.namespace
@@ -188,9 +201,12 @@ def _read_with_client_version(
         compose_files, unset = _use_placeholders(compose_files, version, files)
         if purpose == "deploy":
             report.warn_about_empty_variables(compose_files, version, variables)
+        named.spellings = _find_path_spellings(compose_files, version, files.variables)
         config = load(compose_files, variables, version, named.read, folder, purpose)
         contents = [file.data(client(version)) for file in compose_files]
-        content, missing = _embed_files(contents, named, namespace), named.missing
+        one_shot = report.read_one_shot_list([service.name for service in config.services])
+        content = _embed_files(contents, named, namespace, one_shot)
+        missing = named.missing
         if purpose != "deploy":
             return LoadedStack(sources[0].document, sources[0].base, content, config, (), ())
         report.warn_about_ignored_keys(config, contents)
@@ -205,6 +221,7 @@ def _read_with_client_version(
     ):  # last, so that errors use the names in the file
         config = apply_stack_name(config, namespace.name)
         services = build_service_specs(config)
+        one_shot = one_shot and tuple(add_stack_prefix(namespace.name, key) for key in one_shot)
     for key, spec in zip(keys, services, strict=True):
         report.check_service(key, spec)
     first, problems = sources[0], tuple(report.problems)
@@ -218,7 +235,29 @@ def _read_with_client_version(
         namespace=namespace,
         unset_variables=tuple(unset),
         missing_files=tuple(missing),
+        one_shot=one_shot,
     )
+
+
+def _find_path_spellings(
+    files: Sequence[ComposeFile], version: str, variables: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the texts with variables that may name a file, by their expanded form."""
+
+    def find_paths(value: object, key: object) -> Iterator[str]:
+        if isinstance(value, Mapping):
+            for child_key, child in value.items():
+                yield from find_paths(child, child_key)
+        elif isinstance(value, list):
+            for child in value:
+                yield from find_paths(child, key)
+        elif isinstance(value, str) and key in ("env_file", "file") and "$" in value:
+            yield value
+
+    with suppress(StackRefusal):  # Loading the files reports the error, with its position.
+        paths = find_paths([file.data(client(version)) for file in files], None)
+        return {interpolate(path, variables): path for path in paths}
+    return {}
 
 
 def _use_placeholders(
@@ -278,13 +317,22 @@ def _convert_octals(value: Any) -> Any:
 
 
 def _embed_files(
-    contents: Sequence[Mapping[str, Any]], named: StackFiles, namespace: Namespace | None
+    contents: Sequence[Mapping[str, Any]],
+    named: StackFiles,
+    namespace: Namespace | None,
+    one_shot: Sequence[str] | None,
 ) -> Mapping[str, Any]:
     """Return a stack's data with its additional files embedded, for a locked scenario."""
     # What a stack file has under the key must not be taken for embedded files later.
     contents = [{key: content[key] for key in content if key != LOCKED} for content in contents]
-    more = {"files": named.kept, "more": contents[1:], "namespace": namespace and dict(namespace)}
+    more: dict[str, Any] = {
+        "files": named.kept,
+        "more": contents[1:],
+        "namespace": namespace and dict(namespace),
+    }
     more = {key: value for key, value in more.items() if value}
+    if one_shot is not None:
+        more["one_shot"] = list(one_shot)
     return {**contents[0], LOCKED: more} if more else contents[0]
 
 
@@ -314,6 +362,8 @@ class _StackProblemCollector:
         where = (*source.base, *path)
         if not hint and code in _REFUSALS:
             hint = find_error_hint(words, path)
+        if words.endswith("no such file or directory"):
+            hint = f"{hint}; {_MISSING_FILE_HINT}"
         self.problems.append(source.document.problem(code, words, where, hint, key=key))
 
     def report_refusal(self, refusal: StackRefusal) -> None:
@@ -361,6 +411,30 @@ class _StackProblemCollector:
             for name, path in missing.items():
                 hint = f"--env {name}=…, 'env' in the scenario, or a default: ${{{name}:-…}}"
                 self._add_problem("W212", f"the variable '{name}' is empty", path, hint, file=index)
+
+    def read_one_shot_list(self, services: Sequence[str]) -> tuple[str, ...] | None:
+        """Return the services that the files list under `one_shot`, and report invalid entries."""
+        lists = []
+        for index, (document, content, base) in enumerate(self._sources):
+            data = content.data if isinstance(content, StackDocument) else content
+            settings = data.get(LOCKED)
+            if not isinstance(settings, Mapping) or settings.get("one_shot") is None:
+                continue
+            settings = {"one_shot": settings["one_shot"]}
+            try:
+                names = StackSettings.model_validate(settings).one_shot or ()
+            except ValidationError as error:
+                translator = Translator(document, (*base, LOCKED), StackSettings, settings)
+                self.problems += translator.problems(error)
+                continue
+            lists.append(names)
+            for number, name in enumerate(names):
+                if name not in services:
+                    hint = did_you_mean(name, services) or f"services: {', '.join(services)}"
+                    message = f"this stack has no service '{name}'"
+                    path = (LOCKED, "one_shot", number)
+                    self._add_problem("E180", message, path, hint, file=index)
+        return tuple(dict.fromkeys(chain(*lists))) if lists else None
 
     def check_files(self, config: Config) -> None:
         """Report secrets and configs that can't be created."""

@@ -271,7 +271,13 @@ class StackReader:
         if purpose == "deploy":
             self.read.append(loaded)
         return Stack(
-            name, loaded.content, loaded.config, loaded.services, frozenset(variables.used)
+            name,
+            loaded.content,
+            loaded.config,
+            loaded.services,
+            variables=frozenset(variables.used),
+            one_shot=loaded.one_shot,
+            absent_files=tuple(file.path for file in loaded.missing_files),
         )
 
     def _read_stack_file(self, name: str, path: Path) -> StackDocument | None:
@@ -348,7 +354,13 @@ def parse_docker_action(
         ScenarioErrors: The command's stack file is invalid.
     """
     client = get_client_and_engine_versions(scenario.cluster)
-    files = Files(named, keep_secrets, variables=scenario.variables, client=client)
+    files = Files(
+        named,
+        keep_secrets,
+        variables=scenario.variables,
+        client=client,
+        missing_files=scenario.missing_files,
+    )
     command = _parse_command(line, files)
     if isinstance(command, FollowableCommand) and command.non_termination_reason is not None:
         raise Unsupported(

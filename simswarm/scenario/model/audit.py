@@ -44,8 +44,6 @@ class Acceptance(FrozenModel):
 class AuditSettings(FrozenModel):
     """The `audit` section: additional information about the stack, and findings to suppress."""
 
-    one_shot: ManyOrNone[Text] | None = None
-    """Services that are expected to exit, such as migrations; by default they are inferred."""
     shared: ManyOrNone[Text] = ()
     """Volumes and directories on storage that all nodes share."""
     accept: tuple[Acceptance, ...] = ()

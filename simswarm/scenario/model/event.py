@@ -9,6 +9,8 @@ from typing import Annotated, ClassVar, Self, TypeAlias, get_args
 
 from pydantic import ConfigDict, Field, field_validator, model_validator
 
+from simswarm.docker.client.commands.stack import DeployCommand
+from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import (
     Distribution,
@@ -24,6 +26,7 @@ from simswarm.scenario.grammar.quantities import Flag, Positive
 from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.model import actions
 from simswarm.scenario.model.origin import SourceLocatedModel
+from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.time import MILLISECOND, Duration
 
 SHORTEST = MILLISECOND
@@ -180,6 +183,17 @@ class Event(SourceLocatedModel):
         """The event's action."""
         action: actions.Action = getattr(self, self.verb)
         return action
+
+    @property
+    def one_shot_services(self) -> list[str]:
+        """The services that the event deploys, and that their stack lists under `one_shot`."""
+        match self.action:
+            case (
+                actions.Deploy(name=prefix, stack=stack)
+                | actions.Docker(parsed=(_, DeployCommand(stack=prefix)), stack=Stack() as stack)
+            ):
+                return [add_stack_prefix(prefix, name) for name in stack.one_shot or ()]
+        return []
 
     @property
     def raft_only_key(self) -> str | None:

@@ -165,8 +165,8 @@ class ImageBehaviour(FrozenModel):
     """The time from SIGTERM to exit. Beyond the grace period, SIGKILL causes exit code 137."""
     exit: Exit | None = None
     job: Spread | None = None
-    """The time after which a job's containers succeed, unless `exit` is set. Containers of other
-    services keep running.
+    """The time after which the containers of a job or a `one_shot` service succeed, unless `exit`
+    is set. Containers of other services keep running.
     """
     memory: MemoryUsage | None = None
     """The memory that each container uses: a size, or a leak. By default it uses none."""

@@ -147,6 +147,10 @@ class Scenario(SourceLocatedModel):
     """The variables to interpolate into stack files, such as `${TAG}`."""
     env_file: ManyOrNone[Text] = ()
     """Files with additional variables; `env` takes precedence."""
+    missing_files: ManyOrNone[Text] = ()
+    """The env files, secrets and configs of the stacks that may be absent on this machine."""
+    one_shot: ManyOrNone[Text] | None = None
+    """The services that run once and then exit with code 0, such as migrations."""
     cluster: Cluster = Cluster()
     """The nodes, network and settings of the swarm."""
     copy_of: Annotated[Copy | None, Field(alias="copy")] = None
@@ -203,6 +207,24 @@ class Scenario(SourceLocatedModel):
         """The initial stacks, followed by the stacks that events refer to."""
         later = (getattr(event.action, "stack", None) for event in self.events)
         return (*self.stack, *(stack for stack in later if isinstance(stack, Stack)))
+
+    @property
+    def initial_one_shot_services(self) -> tuple[str, ...]:
+        """The services that the scenario or one of its initial stacks lists under `one_shot`."""
+        in_stacks = (name for stack in self.stack for name in stack.one_shot or ())
+        return (*(self.one_shot or ()), *in_stacks)
+
+    @property
+    def one_shot_services(self) -> tuple[str, ...]:
+        """The services that any list `one_shot` names, including those of later stacks."""
+        later = (name for event in self.events for name in event.one_shot_services)
+        return (*self.initial_one_shot_services, *later)
+
+    @property
+    def absent_files(self) -> tuple[str, ...]:
+        """The files of the stacks that were absent, and have been replaced by placeholders."""
+        paths = (path for stack in self.all_stacks for path in stack.absent_files)
+        return tuple(dict.fromkeys(paths))
 
     @property
     def all_variables(self) -> Mapping[str, Variable]:

@@ -26,6 +26,10 @@ class Stack(NamedTuple):
     """The stack's services in file order, without the stack name as a prefix."""
     variables: frozenset[str] = frozenset()
     """The names of the variables that the stack references."""
+    one_shot: tuple[str, ...] | None = None
+    """The names of the `services` that the stack lists as `one_shot`; None if it has no list."""
+    absent_files: tuple[str, ...] = ()
+    """The files that the stack refers to, and that were replaced by placeholders."""
 
 
 _STACK_SCHEMA: JsonSchema = {

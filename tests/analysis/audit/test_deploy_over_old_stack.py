@@ -16,8 +16,8 @@ from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.transition import plan_transition
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.services.exclusions import find_excluded_services
 from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.scenario.one_shots import find_short_lived_services
 
 pytestmark = pytest.mark.slow
 
@@ -66,7 +66,8 @@ def deploy(folder: Path, old: dict, new: dict, cluster=None, nodes=None) -> Outc
         read_audit_input([folder / "shop.yml"], options),
     )
     audited = (
-        {spec.name for spec in version.scenario.services} - find_excluded_services(version).keys()
+        {spec.name for spec in version.scenario.services}
+        - find_short_lived_services(version.scenario).keys()
         for version in versions
     )
     transition = plan_transition(*versions, *audited)

@@ -6,8 +6,8 @@ from simswarm.analysis.audit.checks.context import Context, has_assumed_nodes, l
 from simswarm.analysis.audit.experiments.kinds import Crash, Patch
 from simswarm.analysis.audit.experiments.observation import Effect
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
-from simswarm.analysis.audit.services.lifetime import is_queue_worker
 from simswarm.analysis.audit.services.profiles import Profile
+from simswarm.analysis.audit.services.queue_workers import is_queue_worker
 from simswarm.scenario.loading.node_traits import list_host_ports
 
 

@@ -15,12 +15,9 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.exclusions import (
-    classify_undeclared_services,
-    find_excluded_services,
-)
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.analysis.audit.services.storage import Data
+from simswarm.scenario.one_shots import find_short_lived_services, infer_one_shots
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.specs import Replicated, ReplicatedJob
 
@@ -70,8 +67,8 @@ def describe_unpinned_jobs(setup: Setup, audit_input: AuditInput) -> Iterator[st
     `setup` has the audited services, and `audit_input` the complete stack, including its jobs.
     """
     profiles = build_profiles(audit_input)
-    one_shots = classify_undeclared_services(audit_input).likely_one_shots
-    for name in (*find_excluded_services(audit_input), *one_shots):
+    one_shots = infer_one_shots(audit_input.scenario).likely_one_shots
+    for name in (*find_short_lived_services(audit_input.scenario), *one_shots):
         job = profiles.get(name)
         if job is None or not _is_single_job(job):
             continue

@@ -22,7 +22,7 @@ from simswarm.analysis.audit.inputs.own_names import (
     name_volumes_of_renamed_stacks,
 )
 from simswarm.analysis.audit.services.data_changes import find_continuations
-from simswarm.analysis.audit.services.exclusions import (
+from simswarm.analysis.audit.services.oversized import (
     build_downsizing_overrides,
     find_oversized_services,
 )

@@ -56,7 +56,7 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
     if profile.tasks == 1 and profile.may_run_once:
         return Proposal(
             f"{IF_SERVER}; then pin it to the node with its data (docker service ps), or declare "
-            "audit.one_shot to get a tested pin"
+            "one_shot to get a tested pin"
         )
     if profile.tasks == 1 and (writers := ", ".join(_list_writers_read_by(setup, profile))):
         return Proposal(

@@ -132,13 +132,6 @@ class AuditInput:
         """The user's decisions to accept findings."""
         return self.declarations.list_rules(self.settings)
 
-    def is_declared_one_shot(self, service: str) -> bool | None:
-        """Return whether a service is listed in `one_shot`, or None if no such list applies."""
-        in_stack, listed = self.declarations.is_one_shot.get(service), self.settings.one_shot
-        if listed is None:
-            return in_stack
-        return service in listed or bool(in_stack)
-
     @cached_property
     def unavailable_nodes(self) -> frozenset[str]:
         """The nodes that are drained, paused or down from the start."""
@@ -167,6 +160,8 @@ class AuditInput:
                 for key, definition in file.get("services", {}).items()
                 if f"{prefix}{key}" not in services
             }
+            if one_shot := file.get(LOCKED, {}).get("one_shot"):
+                one_shot[:] = [key for key in one_shot if f"{prefix}{key}" not in services]
         data = remove_service_references(self.data, services, Services(self.scenario))
         return replace(self, data=data, stacks=stacks)
 

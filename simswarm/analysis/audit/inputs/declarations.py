@@ -1,7 +1,7 @@
 """Reads what stack files declare for the audit: `x-simswarm`, and labels that accept findings.
 
     x-simswarm:
-      audit: {one_shot: [migrate], accept: [{check: patching, reason: we patch at night}]}
+      audit: {accept: [{check: patching, reason: we patch at night}]}
       applications: {web: {state: none}}
     services:
       db:
@@ -55,8 +55,6 @@ class StackDeclarations:
     """The declarations of all stacks."""
 
     rules: list[AcceptanceRule] = field(default_factory=list)
-    is_one_shot: dict[str, bool] = field(default_factory=dict)
-    """For each service of a stack that sets `one_shot`, whether the service is listed there."""
     shared: list[str] = field(default_factory=list)
     applications: Json = field(default_factory=dict)
     images: Json = field(default_factory=dict)
@@ -143,7 +141,6 @@ class _FileReader:
             self._declarations.problems += translator.problems(error)
             return
         self._read_acceptances(settings.audit)
-        self._read_one_shots(settings.audit.one_shot)
         self._declarations.shared += map(self._qualify_volume, settings.audit.shared)
         self._read_behavior(settings)
 
@@ -155,15 +152,6 @@ class _FileReader:
                 self._add_rule(acceptance.check, everything, acceptance.reason, path)
             elif name := self._resolve_service(acceptance.service, (*path, "service")):
                 self._add_rule(acceptance.check, (name,), acceptance.reason, path)
-
-    def _read_one_shots(self, one_shots: Sequence[str] | None) -> None:
-        if one_shots is None:
-            return
-        for name in self._services.values():
-            self._declarations.is_one_shot.setdefault(name, False)
-        for index, listed in enumerate(one_shots):
-            if service := self._resolve_service(listed, (LOCKED, "audit", "one_shot", index)):
-                self._declarations.is_one_shot[service] = True
 
     def _read_behavior(self, settings: StackSettings) -> None:
         declarations = self._declarations

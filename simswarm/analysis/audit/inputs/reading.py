@@ -79,7 +79,15 @@ from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import Availability
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
-_ENVIRONMENT_KEYS = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
+_ENVIRONMENT_KEYS = {
+    "simswarm",
+    "cluster",
+    "images",
+    "applications",
+    "traffic",
+    "one_shot",
+    "audit",
+}
 """The parts of a scenario that describe the swarm and its programs."""
 _FIXED_GROUPS = (Group.MANAGERS, Group.WORKERS, Group.ALL)
 
@@ -153,7 +161,7 @@ def _read_cluster_scenario(
     If that scenario has no stack, the service names in it refer to `stacks`.
     """
     keys = set(re.findall(r"^(\w+):", read_text(on)[0], re.MULTILINE))
-    if "stack" not in keys and keys & {"applications", "traffic"}:
+    if "stack" not in keys and keys & {"applications", "traffic", "one_shot"}:
         variables = {**variables, "stack": build_stack_setting(make_absolute(stacks))}
     return read_untrusted_scenario(on, variables, confinement).scenario
 
@@ -300,10 +308,7 @@ def _strip_task_placements(copy: Copy, services: Collection[str]) -> Json:
 
 def _describe_unknown_services(scenario: Scenario, known: Collection[str]) -> Iterator[str]:
     settings = scenario.audit or AuditSettings()
-    for name in (
-        *(settings.one_shot or ()),
-        *(acceptance.service for acceptance in settings.accept),
-    ):
+    for name in (acceptance.service for acceptance in settings.accept):
         if name is not None and name not in known:
             hint = did_you_mean(name, known)
             yield f"the audit section lists '{name}', which is not a service. {hint}".strip()

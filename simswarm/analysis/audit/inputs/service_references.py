@@ -9,7 +9,7 @@ from simswarm.scenario.services import KnownService, Services
 
 
 def remove_service_references(data: Json, removed: Collection[str], services: Services) -> Json:
-    """Remove services from a scenario's `copy`, `applications` and `traffic`.
+    """Remove services from a scenario's `copy`, `one_shot`, `applications` and `traffic`.
 
     Args:
         data: The scenario data.
@@ -21,6 +21,8 @@ def remove_service_references(data: Json, removed: Collection[str], services: Se
         data = data | {
             "copy": {"services": {key: service for key, service in known if key not in removed}}
         }
+    if "one_shot" in data:
+        data = data | {"one_shot": [name for name in data["one_shot"] if name not in removed]}
     return data | {
         "applications": {
             name: _prune_application(keys, services.by_name[name], removed, services)

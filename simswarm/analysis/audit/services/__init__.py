@@ -5,7 +5,7 @@ routes.py         how requests reach it
 storage.py        where it keeps its data
 data_changes.py   whether a new version still finds that data
 quorums.py        which services replicate each other
-lifetime.py       whether it is a server or a one-off command
+queue_workers.py  whether it is the worker of a job queue
 memory_usage.py   how much memory it is declared to use
-exclusions.py     which services can't be audited as written
+oversized.py      which services are too large to audit as written
 """

@@ -10,21 +10,20 @@ import re
 from dataclasses import dataclass
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.analysis.audit.services.lifetime import may_run_once, runs_known_server
 from simswarm.analysis.audit.services.quorums import find_quorums
 from simswarm.analysis.audit.services.routes import (
     Route,
     find_routes,
     get_route_proxies,
-    has_proxy_labels,
     has_tool_image,
     is_proxied,
 )
 from simswarm.analysis.audit.services.storage import Storage, infer_storage
 from simswarm.scenario import proxies
+from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
-from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.one_shots import may_run_once, runs_known_server
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
@@ -180,13 +179,6 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         storage = infer_storage(service, scenario)
         is_in_front = bool(service.ports) or has_proxy_labels(service) or is_proxied(route)
         is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
-        gets_requests = is_in_front or _is_declared(route, scenario)
-        runs_once = audit_input.is_declared_one_shot(spec.name) is None and may_run_once(
-            service,
-            services,
-            storage.data,
-            gets_requests=gets_requests,
-        )
         health = container.health
         entry = route and next(
             (hop for hop in route.path if hop not in get_route_proxies(route)), None
@@ -200,7 +192,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             is_tool=has_tool_image(services.by_name[entry] if entry else service),
             storage=storage,
             may_hold_state=state != "none" and not is_stateless,
-            may_run_once=runs_once,
+            may_run_once=may_run_once(service, storage.data, scenario, services),
             quorum=quorums.get(spec.name, ()),
             has_health_check=image.healthy is not None if health is None else not health.is_off,
             is_image_inspected=audit_input.inspected_images.get(container.image, False),
@@ -208,13 +200,6 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             has_proxy_labels=has_proxy_labels(service),
         )
     return by_name
-
-
-def _is_declared(route: Route | None, scenario: Scenario) -> bool:
-    """Return True if a route's last hop comes from `traffic` or `calls`, and wasn't inferred."""
-    return route is not None and all(
-        scenario.applications.get(caller, Application()).calls for caller in route.path[-2:-1]
-    )
 
 
 def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:

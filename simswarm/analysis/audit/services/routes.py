@@ -7,8 +7,7 @@ from dataclasses import dataclass
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.runner.results.result import Json
-from simswarm.scenario.containers import forecast_service
-from simswarm.scenario.first_scenario import list_entry_flows
+from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
 from simswarm.scenario.model import Flow
@@ -38,17 +37,6 @@ def has_tool_image(service: KnownService) -> bool:
     return find_known_image(service.spec.task.container.image).is_tool
 
 
-def has_proxy_labels(service: KnownService) -> bool:
-    """Return True if a service is configured for a reverse proxy, which may be in another stack."""
-    container = service.spec.task.container
-    labels = {
-        key.lower(): value.lower() for key, value in (*container.labels, *service.spec.labels)
-    }
-    has_host = any(variable.startswith("VIRTUAL_HOST=") for variable in container.env)
-    is_labelled = any(key.startswith(("traefik.", "caddy")) for key in labels)
-    return (is_labelled or has_host) and labels.get("traefik.enable") != "false"
-
-
 def get_route_proxies(route: Route) -> tuple[str, ...]:
     """Return the reverse proxies that a route passes through."""
     return (route.flow["through"],) if route.flow and "through" in route.flow else ()
@@ -61,25 +49,9 @@ def is_proxied(route: Route | None) -> bool:
     return route.path[:-1] == get_route_proxies(route)
 
 
-def _list_traffic_flows(audit_input: AuditInput, services: Services) -> Iterator[Flow]:
-    """Yield the scenario's traffic flows, or by default one flow per entry point of the stack."""
-    scenario = audit_input.scenario
-    yield from scenario.traffic
-    if scenario.traffic:
-        return
-    flows = list(list_entry_flows(services))
-    for service in services:
-        is_routed = any(entry["to"] == service.name for entry in flows)
-        if has_proxy_labels(service) and service.names and not (is_routed or service.is_job):
-            flows.append({"to": service.name, "via": "vip", "rate": "5/s"})
-    for flow in flows:
-        if forecast_service(services.by_name[flow["to"]].spec, scenario).is_server:
-            yield Flow.model_validate(flow)
-
-
 def find_routes(audit_input: AuditInput, services: Services) -> dict[str, Route]:
     """Return the shortest route to each service, preferring client routes to admin tool routes."""
-    flows = tuple(_list_traffic_flows(audit_input, services))
+    flows = tuple(list_client_flows(audit_input.scenario, services))
     inferred = infer_applications(audit_input.scenario.model_copy(update={"traffic": flows}))
     starts = [
         (flow, target) for flow in inferred.flows for target in find_flow_targets(flow, services)

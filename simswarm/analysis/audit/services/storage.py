@@ -135,7 +135,7 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
     return Storage(
         data=data,
         is_database=data.image.holds == "database",
-        is_store=data.image.holds in ("database", "store", "files"),
+        is_store=data.is_store,
         is_writable=bool(writable),
         is_volume_missing=is_unwritable or (bool(data.unmounted) if mounted else needs_volume),
         local=local,

@@ -268,6 +268,7 @@ class Service(Value, frozen=True):
     name: str
     application: Application
     is_job: bool = False
+    is_one_shot: bool = False
 
 
 class UseServices(Value, frozen=True, tag="services"):

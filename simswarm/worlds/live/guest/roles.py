@@ -38,6 +38,7 @@ def sample_lifecycle(
         started: The container's start time, on the monotonic clock.
         service: The service to which the container's task belongs.
     """
+    behaviour = replace(behaviour, is_one_shot=service.is_one_shot)
     config = behaviour.complete(replace(config, is_job=service.is_job))
     forecast = forecast_container(config, behaviour)
     startup = None if behaviour.listen is None else _sample_seconds(behaviour.listen)
@@ -60,7 +61,7 @@ def sample_lifecycle(
         started=started / SECOND,
         listen=listen,
         healthy=_sample_time_until_healthy(config, behaviour, startup, service),
-        sigterm=behaviour.sigterm,
+        sigterm=forecast.sigterm,
         # Subtract the default stop time, which models overhead that the real engine already has.
         stop=max(0.0, _sample_seconds(behaviour.stop) - _sample_seconds(ImageBehaviour().stop)),
         exit_after=None if exit is None else _sample_seconds(exit.after),

@@ -179,7 +179,7 @@ class Watcher:
         self, boot: Boot, id: str, config: ContainerConfig, at: Instant, labels: Mapping[str, str]
     ) -> None:
         details = await _inspect_container(id)
-        config = _merge_engine_settings(config, details.get("Config", {}))
+        config = _merge_engine_settings(config, details)
         pid = details.get("State", {}).get("Pid", 0)
         process, is_started_by_docker = boot.root / "proc" / str(pid), _SIMSWARM_TASK not in labels
         container = RunningContainer(
@@ -268,8 +268,9 @@ def parse_task_labels(labels: Mapping[str, str]) -> ContainerConfig | None:
     return ContainerConfig("", image, task, service, int(slot) if has_slot else None)
 
 
-def _merge_engine_settings(config: ContainerConfig, settings: Mapping[str, Any]) -> ContainerConfig:
-    """Return `config` with the command, input and health check that are reported by the engine."""
+def _merge_engine_settings(config: ContainerConfig, details: Mapping[str, Any]) -> ContainerConfig:
+    """Return `config` with the settings of the process that are reported by the engine."""
+    settings = details.get("Config", {})
     entrypoint, check = settings.get("Entrypoint") or [], settings.get("Healthcheck") or {}
     health = HealthCheck(
         tuple(check.get("Test") or ()), check.get("Interval", 0), check.get("Timeout", 0)
@@ -280,8 +281,11 @@ def _merge_engine_settings(config: ContainerConfig, settings: Mapping[str, Any])
         args=tuple(settings.get("Cmd") or ()),
         env=tuple(settings.get("Env") or ()),
         health=health if health.test else None,
+        stop_signal=settings.get("StopSignal", ""),
         options=ContainerOptions(
-            tty=settings.get("Tty", False), open_stdin=settings.get("OpenStdin", False)
+            tty=settings.get("Tty", False),
+            open_stdin=settings.get("OpenStdin", False),
+            init=details.get("HostConfig", {}).get("Init"),
         ),
     )
 

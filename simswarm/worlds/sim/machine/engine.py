@@ -5,7 +5,7 @@
 
 Invariants:
     I1. Commands for one task run one after another in the given order. Tasks don't wait for each
-        other, except for an image that is being pulled already.
+        other, except for an image that is being pulled already, and for their turn to start.
     I2. Every command has one outcome, unless it is cancelled or the node crashes.
     I3. Cancelling a pull or a wait for health frees the task's queue at once. Any other cancelled
         command continues without an outcome, and the next command of its task waits for its end.
@@ -85,6 +85,11 @@ from simswarm.worlds.sim.machine.volumes import (
 
 REMOVE_TIME: Duration = 200 * MILLISECOND
 """Source: Docker 20.10.24, shortest times recorded between events."""
+EXCLUSIVE_START_TIME: Duration = 250 * MILLISECOND
+"""The part of a container's start during which the engine starts no other container.
+
+Source: moby/moby#42096. The model card has measurements of a faster and a slower engine.
+"""
 DRAIN_POLL: Duration = 20 * MILLISECOND
 """Interval at which a stopping container checks whether its open requests have finished."""
 RESTORE_GRACE: Duration = 10 * SECOND
@@ -163,6 +168,8 @@ class Engine:
         """Queues by task; the first operation in each is running."""
         self._operations: dict[int, _PendingEngineCommand] = {}
         self._created_count = 0
+        self._next_start: Instant = 0
+        """The earliest time at which the start of another container can begin."""
         self._fate: Fate = "run"
         """The effect of the last crash on the containers; `boot` stops them if it is `stop`."""
         self._available_at: Instant | None = 0
@@ -348,7 +355,10 @@ class Engine:
         if container.ran or isinstance(start, CannotStart):
             yield LOOKUP_TIME
         else:
-            yield self._draw_duration(start, f"{container.config.task}/start")
+            duration = self._draw_duration(start, f"{container.config.task}/start")
+            turn = max(self._env.now, self._next_start)
+            self._next_start = turn + min(duration, EXCLUSIVE_START_TIME)
+            yield turn + duration - self._env.now
         if not container.ran:
             refusal = container.start_error
             if isinstance(start, CannotStart):
@@ -387,7 +397,7 @@ class Engine:
         """Send SIGTERM, wait up to `grace` for the container to exit, and return its exit code."""
         container.sigterm_at = self._env.now
         self._readers.on_log_output(container)
-        sigterm, kill_at = container.behaviour.sigterm, self._env.now + grace
+        sigterm, kill_at = container.forecast.sigterm, self._env.now + grace
         if sigterm == "finish":
             self._set_listening(container, listening=False)
             if container.program is not None:
@@ -581,6 +591,7 @@ class Engine:
                 operation.is_finished = True
         self._queues.clear()
         self._operations.clear()
+        self._next_start = 0
         self._readers.clear()
         self.images.crash(wipe=wipe)
         self._available_at, self._fate = None, fate

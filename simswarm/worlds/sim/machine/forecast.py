@@ -13,7 +13,7 @@ from __future__ import annotations
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
-from simswarm.worlds.sim.machine.images import ImageBehaviour
+from simswarm.worlds.sim.machine.images import DEFAULT_SIGTERM, ImageBehaviour, Sigterm
 from simswarm.worlds.sim.machine.known_images import find_known_image
 from simswarm.worlds.sim.machine.shell import (
     FOREVER,
@@ -27,6 +27,7 @@ from simswarm.worlds.sim.machine.shell import (
 MAX_STEPS = 100
 """The number of sleeps and outputs after which a script counts as an endless loop."""
 _PROGRAMS_WITHOUT_PORTS = ("cat", "ping", "sleep", "tail", "top")
+_SIGNAL_NAMES = {"1": "HUP", "2": "INT", "3": "QUIT", "9": "KILL", "15": "TERM"}
 
 
 class Forecast(Value, frozen=True):
@@ -42,6 +43,8 @@ class Forecast(Value, frozen=True):
     """The time that the command sleeps before it ends, or starts an unknown program."""
     is_interpreted: bool
     """True if the simulated shell understands the whole command."""
+    sigterm: Sigterm
+    """The reaction to the stop signal."""
 
     @property
     def is_server(self) -> bool:
@@ -58,7 +61,8 @@ def forecast_container(config: ContainerConfig, behaviour: ImageBehaviour) -> Fo
     config = behaviour.complete(config)
     words, elapsed = config.command + config.args, 0
     exit, exit_code, is_interpreted = behaviour.exit, None, not behaviour.is_observed
-    process = Shell.of(config.task, config).run(words)
+    shell = Shell.of(config.task, config)
+    process = shell.run(words)
     try:
         for _ in range(MAX_STEPS if is_interpreted else 0):
             if not isinstance(step := next(process), Output):
@@ -72,14 +76,42 @@ def forecast_container(config: ContainerConfig, behaviour: ImageBehaviour) -> Fo
     if exit_code is None and exit is not None:
         exit_code = exit.code
 
+    is_simple = is_interpreted or _opens_no_port(words)
     server_start: Duration | None = elapsed
     if behaviour.listen is None:
         server_start = None
     elif behaviour.is_server or behaviour.is_observed:
         server_start = 0
-    elif is_interpreted or _opens_no_port(words):
+    elif is_simple:
         server_start = None  # None of the programs that the shell interprets is a server.
-    return Forecast(server_start, _find_own_ports(config), exit_code, elapsed, is_interpreted)
+
+    is_ignored = is_simple and server_start is None and not _gets_stop_signal(config, shell)
+    return Forecast(
+        server_start=server_start,
+        ports=_find_own_ports(config),
+        exit_code=exit_code,
+        sleep_time=elapsed,
+        is_interpreted=is_interpreted,
+        sigterm=behaviour.sigterm or ("ignore" if is_ignored else DEFAULT_SIGTERM),
+    )
+
+
+def _gets_stop_signal(config: ContainerConfig, shell: Shell) -> bool:
+    """Return True if the stop signal reaches a simple command, which `shell` has interpreted.
+
+    The kernel delivers to PID 1 only SIGKILL, and the signals for which it has a handler. With
+    `init`, the command isn't PID 1. Of the simple programs, only `top` has a handler.
+    """
+    program = strip_system_directory(config.command + config.args)[:1]
+    if config.options.init or program == ["top"]:
+        return True
+    delivered = {"KILL", *map(_normalize_signal, shell.trapped)}
+    return _normalize_signal(config.stop_signal or "TERM") in delivered
+
+
+def _normalize_signal(signal: str) -> str:
+    """Return a signal's name without its prefix: `TERM` for `SIGTERM` and for `15`."""
+    return _SIGNAL_NAMES.get(signal, signal.upper().removeprefix("SIG"))
 
 
 def _opens_no_port(words: tuple[str, ...]) -> bool:

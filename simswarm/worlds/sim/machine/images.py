@@ -25,10 +25,16 @@ CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
 LISTEN = Fixed(2 * SECOND)
 """The assumed time from a container's start until it accepts connections."""
+ONE_SHOT_TIME = Fixed(2 * SECOND)
+"""The assumed run time of a one-off command. Like most real ones, it ends within the default
+`monitor` of an update, so that Swarm counts its exit as a failure of that update.
+"""
 _SHELL_EXIT_TIME = Fixed(10 * MILLISECOND)
 """The assumed time that a shell takes to find that it has no input."""
 
 Sigterm: TypeAlias = Literal["finish", "drop", "ignore"]
+DEFAULT_SIGTERM: Sigterm = "drop"
+"""The assumed reaction of a program that handles SIGTERM."""
 
 
 class Missing(Value, frozen=True, tag="missing"):
@@ -85,8 +91,8 @@ class ImageBehaviour(Value, frozen=True):
     exit: Exit | None = None
     listen: Distribution | None = LISTEN
     """The time from a container's start until it accepts connections, or None if it never does."""
-    sigterm: Sigterm = "drop"
-    """The reaction to SIGTERM.
+    sigterm: Sigterm | None = None
+    """The reaction to SIGTERM, or None if it depends on the command (see `Forecast.sigterm`).
 
     `finish`: stop accepting connections, and exit once the open requests are done. `drop`: keep
     serving until the `stop` time has elapsed. `ignore`: keep serving until SIGKILL.
@@ -95,7 +101,7 @@ class ImageBehaviour(Value, frozen=True):
     command: tuple[str, ...] = ()
     """The image's `ENTRYPOINT` and `CMD`; both are empty if they are unknown."""
     job: Distribution | None = None
-    """The time after which a job's container exits with code 0. Used only if `exit` isn't set."""
+    """The time after which a job or a one-off command exits with code 0, unless `exit` is set."""
     memory: MemoryUsage | None = None
     """The memory that each container uses, or None if it isn't declared."""
     is_described: bool = False
@@ -104,11 +110,15 @@ class ImageBehaviour(Value, frozen=True):
     """True if the scenario sets `listen`, which then applies whatever the command is."""
     is_observed: bool = False
     """True if it was measured on a real swarm, so that the command needn't be interpreted."""
+    is_one_shot: bool = False
+    """True if the container's service is listed under `one_shot`."""
 
     def get_default_exit(self, config: ContainerConfig) -> Exit | None:
         """Return how an uninterpreted program ends; None if it doesn't, or if `exit` is set."""
         if self.exit is not None:
             return None
+        if self.is_one_shot:
+            return Exit(self.job or ONE_SHOT_TIME)
         if self.job is not None and config.is_job:
             return Exit(self.job)
         has_input = config.options.tty or config.options.open_stdin
@@ -173,6 +183,8 @@ class Images:
         self._default = default
         self.services: dict[str, ObservedService] = {}
         """The observed behaviour of services copied from a real swarm, by service name."""
+        self.one_shot: set[str] = set()
+        """The names of the services whose containers run a one-off command."""
         self._behaviours: dict[str, ImageBehaviour] = {}
         self.revision = 0
         """Increases whenever a behaviour is set."""
@@ -197,6 +209,8 @@ class Images:
         The values that were observed for the container's service replace the defaults.
         """
         behaviour, known = self.of(image), self.services.get(config.service)
+        if config.service in self.one_shot:
+            behaviour = replace(behaviour, is_one_shot=True)
         if known is None:
             return behaviour
         is_unchanged = known.matches(image, config.command + config.args)

@@ -80,6 +80,8 @@ class Shell:
     """Set for `docker exec -t`."""
     directory: str = "/"
     """The directory against which relative paths are resolved."""
+    trapped: set[str] = field(default_factory=set)
+    """The signals for which the script has set a handler so far, spelled as in the script."""
     _commands: int = 0
     _depth: int = 0
     _background: Duration = 0
@@ -106,6 +108,8 @@ class Shell:
         match strip_system_directory(words):
             case ["trap", _, *signals] if {"0", "EXIT", "ERR"} & {*signals} and "exit" in words[1]:
                 raise UnknownCommand(" ".join(words))  # it changes the exit code
+            case ["trap", handler, *signals] if handler not in ("", "-"):
+                self.trapped.update(signals)
             case ["true" | ":" | "trap", *_]:
                 pass
             case ["false", *_]:

@@ -95,7 +95,7 @@ def test_a_sound_stack_has_no_finding(tmp_path):
     ids=lambda value: value[1] if isinstance(value, tuple) else "",
 )
 def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, expected):
-    report = audited(tmp_path, {"app": service}, audit={"one_shot": []}, **scenario)
+    report = audited(tmp_path, {"app": service}, one_shot=[], **scenario)
     also = {("outage", "no-room", "app")} if expected[1] == "update-stuck" else set()
     assert found(report) == {expected} | also
     (entry,) = (one for one in report.entries if one.finding.check == expected[1])
@@ -109,7 +109,7 @@ def test_a_preference_that_spreads_nothing_does_not_hide_a_single_zone(tmp_path,
     service = worker(placement={"preferences": [{"spread": descriptor}]})
     cluster = {"managers": 3, "workers": 3, "zones": ["a", "b", "c"]}
 
-    report = audited(tmp_path, {"app": service}, audit={"one_shot": []}, cluster=cluster)
+    report = audited(tmp_path, {"app": service}, one_shot=[], cluster=cluster)
 
     assert found(report) == {("blip", "single-zone", "app")}
 

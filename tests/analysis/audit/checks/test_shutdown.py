@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.audit.checks.shutdown import list_shutdown_probes
-from simswarm.analysis.audit.services.lifetime import is_queue_worker
+from simswarm.analysis.audit.services.queue_workers import is_queue_worker
 from simswarm.swarm.model.specs import ContainerSpec
 from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 

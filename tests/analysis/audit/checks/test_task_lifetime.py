@@ -7,8 +7,8 @@ import pytest
 import simswarm
 from simswarm.analysis.audit.experiments.kinds import Release, TaskExit
 from simswarm.analysis.audit.experiments.planning import SLOW_START
-from simswarm.analysis.audit.services.exclusions import classify_undeclared_services
 from simswarm.analysis.audit.summary import summarize
+from simswarm.scenario.one_shots import infer_one_shots
 from tests.analysis.audit.audited import CAREFUL, HEALTH, audited
 from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
@@ -41,7 +41,7 @@ def test_the_structure_of_a_service_shows_a_server_whatever_its_command(
     service = ON_FAILURE | keys | {"command": command, "deploy": ON_FAILURE["deploy"] | deploy}
     setup = set_up(tmp_path, {"migrate": service})
     assert setup.profiles["migrate"].may_run_once != is_server
-    assert any(classify_undeclared_services(setup.audit_input)) != is_server
+    assert any(infer_one_shots(setup.audit_input.scenario)) != is_server
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_command_with_data_is_skipped_only_if_a_server_owns_it(tmp_path, sourc
     db = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
     owner = ON_FAILURE | {"command": "./prepare", "volumes": [f"{source}:/data"]}
     setup = set_up(tmp_path, {"db": db, "owner": owner})
-    assert classify_undeclared_services(setup.audit_input) == (("owner",) if is_skipped else (), ())
+    assert infer_one_shots(setup.audit_input.scenario) == (("owner",) if is_skipped else (), ())
 
 
 @pytest.mark.parametrize("policy", [{"condition": "none"}, {"delay": "24h"}])
@@ -71,8 +71,8 @@ def test_a_likely_one_shot_is_left_out_with_a_note(tmp_path, policy):
     assert (report.decide_verdict(), report.profiles) == ("pass", {})
     (note,) = report.verdict_notes
     assert "left out: app" in note
-    declared = set_up(tmp_path, services, audit={"one_shot": []})
-    assert classify_undeclared_services(declared.audit_input) == ((), ())
+    declared = set_up(tmp_path, services, one_shot=[])
+    assert infer_one_shots(declared.audit_input.scenario) == ((), ())
 
 
 @pytest.mark.slow
@@ -82,12 +82,12 @@ def test_the_downtime_of_a_possible_server_fails_only_once_it_is_declared(tmp_pa
     assert (report.decide_verdict(), report.decide_verdict(strict=True)) == ("pass", "fail")
     assert summarize(report).shown[0].risk.endswith("only if app is a server")
     assert report.changes.override == {}
-    server = audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": []})
+    server = audited(tmp_path, services, cluster=TWO_NODES, one_shot=[])
     assert server.decide_verdict() == "fail"
     assert ("never-restarted", "app") in [
         entry.finding.key for entry in server.entries if entry.fix
     ]
-    assert not audited(tmp_path, services, cluster=TWO_NODES, audit={"one_shot": ["app"]}).entries
+    assert not audited(tmp_path, services, cluster=TWO_NODES, one_shot=["app"]).entries
 
 
 @pytest.mark.slow

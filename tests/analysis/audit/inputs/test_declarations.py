@@ -14,15 +14,12 @@ from simswarm.analysis.audit.checks.acceptance import describe_unused_rules, fin
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.services.exclusions import (
-    classify_undeclared_services,
-    find_excluded_services,
-)
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_locked
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.scenario.one_shots import find_short_lived_services, infer_one_shots
 from simswarm.scenario.secrets_configs import Namespace
 from tests.analysis.audit.audited import InProcess
 
@@ -95,7 +92,7 @@ def test_the_acceptances_of_merged_files_add_up_and_the_most_specific_gives_the_
 
 def test_declarations_concern_only_their_own_stack():
     accept = "accept: [{check: patching, reason: at night}]"
-    write_stack(settings=f"{{audit: {{{accept}, one_shot: [], shared: [data]}}}}", name="a.yml")
+    write_stack(settings=f"{{one_shot: [], audit: {{{accept}, shared: [data]}}}}", name="a.yml")
     write_stack(name="b.yml")
     Path("c.yml").write_text(MIGRATION)
     Path("b.yml").write_text(Path("b.yml").read_text().replace("80:80", "81:80"))
@@ -106,7 +103,7 @@ def test_declarations_concern_only_their_own_stack():
     audit_input = read_audit_input(stacks, InputOptions())
     assert find_reason(audit_input, "patching", "a_db") == "at night"
     assert find_reason(audit_input, "patching", "b_db") == ""
-    assert classify_undeclared_services(audit_input).likely_one_shots == ("c_migrate",)
+    assert infer_one_shots(audit_input.scenario).likely_one_shots == ("c_migrate",)
     profiles = build_profiles(audit_input)
     assert not profiles["a_db"].storage.local
     assert profiles["b_db"].storage.local
@@ -144,7 +141,7 @@ def test_accepting_maintenance_does_not_cover_a_node_failure():
         ("{}", "{audit: {accept: [{check: pathcing, reason: x}]}}", 11, "mean 'patching'"),
         ("{}", "{audit: {accept: [{check: quorum, service: wbe, reason: x}]}}", 11, "mean 'web'"),
         ("{}", "{audit: {acept: []}}", 11, "mean 'accept'"),
-        ("{}", "{audit: {one_shot: [wbe]}}", 11, "mean 'web'"),
+        ("{}", "{one_shot: [wbe]}", 11, "mean 'web'"),
         ("{}", "{applications: {wbe: {state: none}}}", 11, "mean 'web'"),
         ("{}", "{applications: {web: {calls: [dbb]}}}", 11, "mean 'db'"),
         ("{}", "{more: [{services: {}}]}", 11, "unknown key 'more'"),
@@ -190,8 +187,8 @@ def test_a_stack_file_describes_its_applications_and_images_and_a_scenario_overr
 
 
 def test_a_stack_file_lists_its_one_shot_services():
-    Path("stack.yml").write_text(MIGRATION + "x-simswarm: {audit: {one_shot: migrate}}")
-    assert list(find_excluded_services(read(Path("stack.yml")))) == ["migrate"]
+    Path("stack.yml").write_text(MIGRATION + "x-simswarm: {one_shot: migrate}")
+    assert list(find_short_lived_services(read(Path("stack.yml")).scenario)) == ["migrate"]
 
 
 def test_other_commands_ignore_the_settings_and_a_locked_scenario_omits_them():
@@ -203,9 +200,9 @@ def test_other_commands_ignore_the_settings_and_a_locked_scenario_omits_them():
 
 
 def test_a_stack_inside_a_scenario_can_have_settings():
-    stack = "{services: {web: {image: w}}, x-simswarm: {audit: {one_shot: web}}}"
+    stack = "{services: {web: {image: w}}, x-simswarm: {one_shot: web}}"
     Path("s.yaml").write_text(f"simswarm: 1\nstack: {stack}\n")
-    assert read(Path("s.yaml")).is_declared_one_shot("web")
+    assert read(Path("s.yaml")).scenario.one_shot_services == ("web",)
 
 
 def test_a_stack_file_cannot_pose_as_a_locked_stack():

@@ -6,11 +6,8 @@ import pytest
 
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
-from simswarm.analysis.audit.services.exclusions import (
-    classify_undeclared_services,
-    find_excluded_services,
-)
 from simswarm.analysis.audit.services.profiles import build_profiles
+from simswarm.scenario.one_shots import find_short_lived_services, infer_one_shots
 from simswarm.swarm.base.errors import ScenarioError
 from tests.analysis.audit.audited import subject_of
 
@@ -96,11 +93,11 @@ def test_services_that_are_meant_to_end_are_left_out(tmp_path):
         "web": restarted(condition="none") | PORT,
     }
     audit_input = subject_of(tmp_path, services)
-    assert set(find_excluded_services(audit_input)) == {"cron"}
-    assert classify_undeclared_services(audit_input) == (("prune",), ("migrate",))
-    told = subject_of(tmp_path, services, audit={"one_shot": ["worker"]})
-    assert set(find_excluded_services(told)) == {"worker", "cron"}
-    assert classify_undeclared_services(told) == ((), ())
+    assert set(find_short_lived_services(audit_input.scenario)) == {"cron"}
+    assert infer_one_shots(audit_input.scenario) == (("prune",), ("migrate",))
+    told = subject_of(tmp_path, services, one_shot=["worker"])
+    assert set(find_short_lived_services(told.scenario)) == {"worker", "cron"}
+    assert infer_one_shots(told.scenario) == ((), ())
 
 
 @pytest.mark.parametrize(
@@ -114,7 +111,7 @@ def test_no_assumption_skips_a_service_with_data(tmp_path, policy):
         "directory": {"image": "app:1", "volumes": ["/srv/app:/config"], **common},
         "nothing": {"image": "app:1", **common},
     }
-    one_shots, ambiguous = classify_undeclared_services(subject_of(tmp_path, services))
+    one_shots, ambiguous = infer_one_shots(subject_of(tmp_path, services).scenario)
     assert one_shots + ambiguous == ("nothing",)
 
 
@@ -166,4 +163,4 @@ def test_nodes_that_are_chosen_in_the_run_are_refused(tmp_path):
 def test_a_command_that_would_exit_during_an_experiment_is_excluded(tmp_path):
     commands = {"migrate": "sh -c 'sleep 3; echo done'", "idle": "sleep 1d", "app": "./serve"}
     services = {name: {"image": "app:1", "command": command} for name, command in commands.items()}
-    assert list(find_excluded_services(subject_of(tmp_path, services))) == ["migrate"]
+    assert list(find_short_lived_services(subject_of(tmp_path, services).scenario)) == ["migrate"]
