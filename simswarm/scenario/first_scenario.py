@@ -337,15 +337,26 @@ class _StarterScenarioWriter:
             at = format_duration(_FIRST_OUTAGE + index * _OUTAGE_PERIOD)
             yield f"  - {format_flow_style({'id': id, 'at': at, 'crash': target, 'for': '1m'})}"
 
+    def _list_backends(self) -> list[str]:
+        """Return the services with data that any flow may need, once the user has added `calls`."""
+        entries = self._list_entry_services()
+        return [
+            service.name
+            for service in self._list_stateful_services()
+            if service.name not in entries
+            or find_service_data(service.name, service.spec.task.container, self._scenario).is_store
+        ]
+
     def format_expectations(self) -> Iterator[str]:
         yield "expect:"
         for service in self._list_stateful_services():
             # Otherwise the task is never replaced, which `converged` reports.
             if service.restart.condition != RestartCondition.NONE:
                 yield f"  - data_kept: {format_flow_style({'service': service.name})}"
+        backends = self._list_backends()
         for victim, id in self._outages.items() or [("w1", "outage")]:
             for flow in self._inferred.flows:
-                if victim in self._inferred.list_path(flow):
+                if victim in backends or victim in self._inferred.list_path(flow):
                     limit = {
                         "flow": flow.name,
                         "failed_requests": "5%",

@@ -221,3 +221,14 @@ def test_absent_files_are_declared_as_the_stack_spells_them():
     scenario = init_services({"web": web}, secrets={"key": {"file": "./key.txt"}})
     assert sorted(scenario.missing_files) == ["${DIR:-/srv}/web.env", "./key.txt"]
     assert run(["run", str(SCENARIO)]) == 0
+
+
+@pytest.mark.slow
+def test_a_call_that_the_user_adds_is_put_to_the_test():
+    web = {"image": "web:1", "ports": ["80:80"], "env_file": "web.env", "deploy": {"replicas": 2}}
+    pinned = {"placement": {"constraints": ["node.hostname == w1"]}}
+    db = {"image": "mysql:8", "volumes": ["/srv/db:/var/lib/mysql"], "deploy": pinned}
+    init_services({"web": web, "db": db})
+    with_call = yaml.safe_load(SCENARIO.read_text()) | {"applications": {"web": {"calls": ["db"]}}}
+    assert list_verdicts(SCENARIO)["web served after outage-db"] == "pass"
+    assert list_verdicts(with_call)["web served after outage-db"] == "fail"
