@@ -10,6 +10,8 @@ from simswarm.cli.bundles import open_bundle, open_newest_bundles, translate_bun
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.state import print_json, put, state
 
+MAX_SETTINGS = 10
+
 
 @handle_errors
 def diff(
@@ -18,12 +20,13 @@ def diff(
     ] = None,
     last: Annotated[bool, typer.Option("--last", help="Compare the two most recent runs.")] = False,
 ) -> None:
-    """Compare two runs: their first difference and their outcomes.
+    """Compare two runs: their settings, their outcomes and their services.
 
     Example:
         simswarm diff before.swrun after.swrun
         simswarm diff --last
     """
+    from simswarm.cli.show import format_impact
     from simswarm.runner.results.bundle import compare_bundles
 
     if last or bundles == ["2"]:
@@ -36,6 +39,9 @@ def diff(
         comparison = compare_bundles(a, b)
         if state.format == "text":
             _print_comparison(comparison)
+            if not comparison["identical"]:
+                runs = {"a": (a.result, a.trace()), "b": (b.result, b.trace())}
+                put("", *format_impact(runs))
     if state.format != "text":
         print_json({"a": str(a.path), "b": str(b.path), **comparison})
 
@@ -44,6 +50,7 @@ def _print_comparison(comparison: dict[str, Any]) -> None:
     if comparison["identical"]:
         put(f"identical: digest {comparison['digests'][0]}")
         return
+    _print_settings(comparison["settings"])
     first = comparison["first_difference"]
     if first is None and comparison["digests"][0] == comparison["digests"][1]:
         put("the traces and digests are equal; other parts of the bundles differ")
@@ -51,14 +58,11 @@ def _print_comparison(comparison: dict[str, Any]) -> None:
         put("the traces are equal; the runs differ in steps that traces don't record")
     else:
         put(f"first difference   {first['t']:.3f} s   record {first['record']}")
-        put(f"  a  {_format_record(first['a'])}")
-        put(f"  b  {_format_record(first['b'])}")
     rows = [("verdict", comparison["verdicts"]), ("simulated s", comparison["simulated_seconds"])]
     rows.append(("leader changes", comparison["leader_changes"]))
     for entry in comparison["expectations"]:
         sides = zip(entry["verdicts"], entry["measured"], entry["partial"], strict=True)
         rows.append((entry["name"], [_format_expectation(*side) for side in sides]))
-    rows += [(f"{entry['name']} running", entry["running"]) for entry in comparison["services"]]
     rows += [(f"{to} failed requests", pair) for to, pair in comparison["failed_requests"].items()]
     width = max(len(name) for name, _ in rows)
     for name, (a, b) in rows:
@@ -66,6 +70,21 @@ def _print_comparison(comparison: dict[str, Any]) -> None:
             put(f"  {name:<{width}}  {_format_value(a)}")
         else:
             put(f"* {name:<{width}}  {_format_value(a)} -> {_format_value(b)}")
+
+
+def _print_settings(settings: list[dict[str, Any]]) -> None:
+    from simswarm.report.story import truncate_to_one_line
+    from simswarm.scenario.loading.write import format_flow_style
+
+    shown = settings if state.verbose else settings[:MAX_SETTINGS]
+    for setting in shown:
+        a, b = (
+            "absent" if value is None else truncate_to_one_line(format_flow_style(value))
+            for value in setting["values"]
+        )
+        put(f"setting   {setting['path']}: {a} -> {b}")
+    if omitted := len(settings) - len(shown):
+        put(f"          and {omitted} more; -v shows all")
 
 
 def _format_expectation(verdict: str | None, measured: object, is_partial: bool | None) -> str:
@@ -81,11 +100,3 @@ def _format_value(value: object) -> str:
     if value is None:
         return "absent"
     return f"{value:.1f}" if isinstance(value, float) else str(value)
-
-
-def _format_record(record: dict[str, Any] | None) -> str:
-    if record is None:
-        return "(no more records)"
-    fields = {key: value for key, value in record.items() if key not in ("t", "node", "kind")}
-    words = " ".join(f"{key}={value}" for key, value in fields.items() if value not in (None, ""))
-    return f"{record['t']:.3f} s  {record['kind']} {record['node']} {words}"

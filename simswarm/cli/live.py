@@ -693,6 +693,7 @@ def _report_run(
         unsaved = f"{error.filename or path} can't be written: {error.strerror or error}"
         finished_run.result["bundle"] = None
     show.print_run_story(finished_run._story_lines())
+    show.print_impact(finished_run)
     show.print_checks(finished_run)
     for name in (
         finished_run.result["live"].get("unchecked_invariants", ()) if state.verbose else ()

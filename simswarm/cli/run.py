@@ -466,6 +466,7 @@ def save_and_report_run(
         show.print_run_story(lines, find_lines_to_predict(lines, finished_run._records))
     else:
         show.print_run_story(lines)
+    show.print_impact(finished_run)
     show.print_checks(finished_run)
     show.print_footer(finished_run, suggestion)
     show.print_conclusion(finished_run)

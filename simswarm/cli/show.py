@@ -1,4 +1,4 @@
-"""Prints the human-readable report of a run: header, story, checks, next steps and verdict.
+"""Prints the human-readable report of a run: header, story, services, checks and verdict.
 
 The lines of the story are generated in `report/story.py`.
 """
@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import typer
 
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
+    can_report_unicode,
+    get_report_width,
     print_detail,
     print_json,
     print_outcomes,
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
     from simswarm.report.story import Line
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
+    from simswarm.swarm.base.trace import TraceRecord
 
 REMARK_COLUMN = 64
 MAX_VIOLATIONS = 3
@@ -91,6 +94,29 @@ def print_run_story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
     print_detail()
 
 
+def print_impact(run: Run) -> None:
+    """Print the table of a run's services: their healthy containers over time, and their nodes."""
+    if not state.quiet and (lines := format_impact({"": (run.result, run._records)})):
+        print_detail(*lines, "", wrap=False)
+
+
+def format_impact(runs: Mapping[str, tuple[Mapping[str, Any], Iterable[TraceRecord]]]) -> list[str]:
+    """Return the indented table of services, given the result and trace of each labelled run."""
+    from simswarm.report.history import RunHistory
+    from simswarm.report.impact import ASCII, MAX_WIDTH, UNICODE, format_impact_table
+
+    impacts = {}
+    for label, (result, records) in runs.items():
+        measured = RunHistory(records).measure_impact(round(result["simulated_seconds"] * 1e9))
+        # Only the result shows which services are one-off commands.
+        listed = result.get("impact", ())
+        impacts[label] = {name: measured[name] for name in measured if name in listed}
+    indent = "  "
+    width = min(get_report_width() or MAX_WIDTH, MAX_WIDTH) - len(indent)
+    symbols = UNICODE if can_report_unicode() else ASCII
+    return [indent + line for line in format_impact_table(impacts, width=width, symbols=symbols)]
+
+
 def _wait_for_prediction() -> None:
     print_status("           ? What happens next, and when? Press a key to see.", style="cyan")
     if not sys.stdin.isatty():
@@ -101,7 +127,8 @@ def _wait_for_prediction() -> None:
 
 
 def print_verdicts(run: Run) -> None:
-    """Print the result of each check, followed by the assumptions and the overall verdict."""
+    """Print the table of services, each check, the assumptions and the overall verdict."""
+    print_impact(run)
     print_checks(run)
     print_conclusion(run)
 

@@ -101,6 +101,11 @@ def get_report_width() -> int | None:
     return max(columns, MIN_WIDTH) if columns else None
 
 
+def can_report_unicode() -> bool:
+    """Return True if the encoding of the report's stream has all characters."""
+    return (_get_report_stream().encoding or "").lower().startswith("utf")
+
+
 def _get_report_stream() -> TextIO:
     return sys.stdout if state.format == "text" and not state.saves_to_stdout else sys.stderr
 

@@ -1,18 +1,21 @@
-"""Turns the records of a trace into intervals: faults, containers and the roles of managers.
+"""Turns a trace into intervals (faults, containers, Raft roles), and a series for each service.
 
-The story, the plots, the viewer and `explain` all read these intervals instead of working them out
-for themselves, so they can't disagree. The worlds record when a fault ends, and the end of each
-container that a crash kills (`worlds/sim/fault_log.py`), so a new kind of fault needs no code here.
+The story, the table of services, the plots, the viewer and `explain` all read these instead of
+working them out for themselves, so they can't disagree. The worlds record when a fault ends, and
+the end of each container that a crash kills (`worlds/sim/fault_log.py`), so a new kind of fault
+needs no code here.
 
 Times are in nanoseconds. The `end` of an interval is None while it lasts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 
 _NODE_OBJECT_KINDS = ("node.state", "node.role", "node.availability", "node.removed")
@@ -57,6 +60,171 @@ class RoleSpan:
     end: Instant | None = None
 
 
+class ServiceCount(NamedTuple):
+    """The number of a service's healthy containers from the time `t` on, and the desired number."""
+
+    t: Instant
+    healthy: int
+    desired: int
+    by_image: Mapping[str, int]
+
+
+class Period(NamedTuple):
+    """An interval in which the numbers of a service's healthy and desired containers stayed."""
+
+    start: Instant
+    end: Instant
+    healthy: int
+    desired: int
+
+
+@dataclass(frozen=True, slots=True)
+class Impact:
+    """The effect of a run on one service, from the moment when it first had all its replicas."""
+
+    periods: tuple[Period, ...]
+    nodes_before: Mapping[str, int]
+    nodes_after: Mapping[str, int]
+    """The healthy containers on each node that has any, at the start and at the end."""
+
+    @property
+    def end(self) -> Instant:
+        """The end of the run."""
+        return self.periods[-1].end
+
+    @property
+    def lowest(self) -> int:
+        """The lowest number of healthy containers."""
+        return min(period.healthy for period in self.periods)
+
+    @property
+    def highest(self) -> int:
+        """The highest number of healthy containers."""
+        return max(period.healthy for period in self.periods)
+
+    @property
+    def time_too_few(self) -> Duration:
+        """The total time with fewer healthy containers than desired."""
+        return sum(
+            end - start for start, end, healthy, desired in self.periods if healthy < desired
+        )
+
+    @property
+    def time_too_many(self) -> Duration:
+        """The total time with more healthy containers than desired."""
+        return sum(
+            end - start for start, end, healthy, desired in self.periods if healthy > desired
+        )
+
+    @property
+    def is_affected(self) -> bool:
+        """True if the service has had too few or too many containers, or if they have moved."""
+        has_deviated = any(period.healthy != period.desired for period in self.periods)
+        return has_deviated or self.nodes_before != self.nodes_after
+
+
+@dataclass(slots=True)
+class ServiceSeries:
+    """The healthy containers of one service over time, regardless of what the managers believed.
+
+    A global service is desired on each node that Swarm has given a task, until the node is drained,
+    removed or no longer eligible. A node that is down, or whose task has ended, is missing one.
+    """
+
+    counts: list[ServiceCount] = field(default_factory=list)
+    """The changes in order, at most one for each instant. Earlier ones count as at time 0."""
+    complete_at: Instant | None = None
+    """The time at which the service first had all its replicas, or None if it never had."""
+    _specs: list[TraceRecord] = field(default_factory=list)
+    _desired_tasks: dict[str, str] = field(default_factory=dict)
+    """For a global service, the newest task of each node on which it is desired."""
+    _by_node: Counter[str] = field(default_factory=Counter)
+    _by_image: Counter[str] = field(default_factory=Counter)
+    _nodes_before: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def mode(self) -> str:
+        """The service's mode, such as `replicated`; empty while the service doesn't exist."""
+        exists = self._specs and self._specs[-1].get("action") != "remove"
+        return self._specs[-1].get("mode") if exists else ""
+
+    @property
+    def is_long_running(self) -> bool:
+        """True if the service has been created, and isn't a job."""
+        return bool(self._specs) and not self._specs[-1].get("mode").endswith("-job")
+
+    def on_spec(self, record: TraceRecord) -> None:
+        """Follow the creation, an update or the removal of the service."""
+        self._specs.append(record)
+        if record.get("action") == "remove":
+            self._desired_tasks.clear()
+        self._add_count(record.t_ns)
+
+    def discard_specs_after(self, index: int, t: Instant) -> None:
+        """Undo the changes after a Raft index, which a forced new cluster has lost."""
+        self._specs = [spec for spec in self._specs if spec.get("index") <= index]
+        self._add_count(t)
+
+    def on_global_task(self, record: TraceRecord, down_nodes: Collection[str]) -> None:
+        """Follow the nodes on which a global service is desired."""
+        node = record.get("assigned")
+        is_desired = record.get("desired") in ("ready", "running")
+        if is_desired and record.get("from") is None:
+            self._desired_tasks[node] = record.get("task")
+            self._add_count(record.t_ns)
+        elif self._desired_tasks.get(node) == record.get("task") and node not in down_nodes:
+            # Only the constraint enforcer rejects a task that is already running.
+            is_evicted = (record.get("from"), record.get("to")) == ("running", "rejected")
+            has_ended = record.get("to") in ("complete", "failed", "rejected")
+            if is_evicted or not (is_desired or has_ended):
+                self.exclude_node(node, record.t_ns)
+
+    def exclude_node(self, node: str, t: Instant) -> None:
+        """Record that a global service is no longer desired on a node."""
+        if self._desired_tasks.pop(node, None):
+            self._add_count(t)
+
+    def count_container(self, container: ContainerSpan, change: int, t: Instant) -> None:
+        """Add a healthy container (`change` 1), or subtract one (`change` -1)."""
+        self._by_node[container.node] += change
+        self._by_image[container.image] += change
+        self._add_count(t)
+
+    def _add_count(self, t: Instant) -> None:
+        match self.mode:
+            case "global":
+                desired = len(self._desired_tasks)
+            case "replicated":
+                desired = self._specs[-1].get("replicas")
+            case _:
+                desired = 0
+        is_before_start = t < 0
+        # The records of a live run come from several machines, and may be slightly out of order.
+        t = max(t, self.counts[-1].t if self.counts else 0)
+        if self.counts and self.counts[-1].t == t:
+            self.counts.pop()
+        healthy = self._by_image.total()
+        self.counts.append(ServiceCount(t, healthy, desired, +self._by_image))
+
+        # A new global service has no task yet, which doesn't make it complete.
+        is_complete = healthy >= desired and (desired > 0 or self.mode == "replicated")
+        is_first_complete = is_complete and self.complete_at is None
+        if is_first_complete:
+            self.complete_at = t
+        if is_first_complete or is_before_start:
+            self._nodes_before = +self._by_node
+
+    def measure_impact(self, end: Instant) -> Impact:
+        """Summarize the series of a run that has ended at the time `end`."""
+        counts = [count for count in self.counts if count.t >= (self.complete_at or 0)]
+        starts = [min(count.t, end) for count in counts]
+        periods = tuple(
+            Period(start, stop, count.healthy, count.desired)
+            for start, stop, count in zip(starts, [*starts[1:], end], counts, strict=True)
+        )
+        return Impact(periods, self._nodes_before, +self._by_node)
+
+
 class RunHistory:
     """The intervals of a trace, which may still be growing. Lists are in order of their starts."""
 
@@ -68,6 +236,8 @@ class RunHistory:
         """The container of each task that has had one, by task id."""
         self.running: dict[str, ContainerSpan] = {}
         """The containers that haven't ended, by task id."""
+        self.services: defaultdict[str, ServiceSeries] = defaultdict(ServiceSeries)
+        """The series of each service that has existed, by name."""
         self.roles: list[RoleSpan] = []
         self.current_roles: dict[str, RoleSpan] = {}
         """The role of each manager whose Raft member is running or paused."""
@@ -78,6 +248,8 @@ class RunHistory:
         self._node_objects: dict[str, dict[str, int]] = {}
         """Node name → the ids of its objects, oldest first → the Raft index of their creation."""
         self._removed_node_objects: set[str] = set()
+        self._down_nodes: set[str] = set()
+        """The nodes that the managers have marked as down."""
         for record in records:
             self.on_record(record)
 
@@ -94,6 +266,10 @@ class RunHistory:
                 self.active_faults.pop(record.get("id")).end = record.t_ns
             case "engine.container" | "engine.health" | "engine.listen":
                 self._on_container_record(record)
+            case "service.spec":
+                self.services[record.get("service")].on_spec(record)
+            case "task.state" if self.services[record.get("service")].mode == "global":
+                self.services[record.get("service")].on_global_task(record, self._down_nodes)
             case "raft.role":
                 self._end_role(record)
                 role = RoleSpan(node, record.get("role"), record.get("term"), record.t_ns)
@@ -110,13 +286,28 @@ class RunHistory:
                 self.outages[node] = record
             case "process.boot" | "process.restart" | "process.resume":
                 self.outages.pop(node, None)
-            case "node.state" if record.get("from") is None:
-                objects = self._node_objects.setdefault(record.get("subject"), {})
-                objects[record.get("id")] = record.get("index")
-            case "node.removed":
-                self._removed_node_objects.add(record.get("id"))
+            case "node.state" | "node.availability" | "node.removed":
+                self._on_node_record(record)
             case kind if kind == FORCED_NEW_CLUSTER:
                 self._discard_node_objects_after(record.get("index"))
+                for series in self.services.values():
+                    series.discard_specs_after(record.get("index"), record.t_ns)
+
+    def _on_node_record(self, record: TraceRecord) -> None:
+        name = record.get("subject")
+        if record.kind == "node.removed":
+            self._removed_node_objects.add(record.get("id"))
+        elif record.kind == "node.state" and record.get("from") is None:
+            self._node_objects.setdefault(name, {})[record.get("id")] = record.get("index")
+        if self.is_about_old_node(record):
+            return
+        if record.kind == "node.removed" or record.get("to") == "drain":
+            for series in self.services.values():
+                series.exclude_node(name, record.t_ns)
+        elif record.get("to") == "down":
+            self._down_nodes.add(name)
+        elif record.get("to") == "ready":
+            self._down_nodes.discard(name)
 
     def _on_container_record(self, record: TraceRecord) -> None:
         task, action = record.get("task"), record.get("action", None)
@@ -129,18 +320,27 @@ class RunHistory:
                     image=record.get("image") or "",
                     start=record.t_ns,
                     changed_at=record.t_ns,
-                    is_healthy=record.get("healthy") is not False,
+                    is_healthy=False,
                 )
+                self._set_health(self.running[task], record, record.get("healthy") is not False)
         elif action in ("die", "remove"):
             del self.running[task]
             container.end = record.t_ns
+            if container.is_healthy:
+                self.services[container.service].count_container(container, -1, record.t_ns)
             outage = self.outages.get(record.node)
             if outage and outage.kind == "process.crash" and outage.get("containers") is None:
                 container.crash = outage
         elif record.kind == "engine.health":
-            container.is_healthy, container.changed_at = record.get("healthy"), record.t_ns
+            self._set_health(container, record, record.get("healthy"))
         elif record.kind == "engine.listen":
             container.is_listening, container.changed_at = record.get("listening"), record.t_ns
+
+    def _set_health(self, container: ContainerSpan, record: TraceRecord, is_healthy: bool) -> None:
+        if change := is_healthy - container.is_healthy:
+            self.services[container.service].count_container(container, change, record.t_ns)
+        container.is_healthy = is_healthy
+        container.changed_at = record.t_ns
 
     def _end_role(self, record: TraceRecord) -> None:
         if role := self.current_roles.pop(record.node, None):
@@ -149,6 +349,14 @@ class RunHistory:
     def _discard_node_objects_after(self, index: int) -> None:
         for name, objects in self._node_objects.items():
             self._node_objects[name] = {id: at for id, at in objects.items() if at <= index}
+
+    def measure_impact(self, end: Instant) -> dict[str, Impact]:
+        """Return the impact on each service that isn't a job, in a run that has ended at `end`."""
+        return {
+            name: series.measure_impact(end)
+            for name, series in sorted(self.services.items())
+            if series.is_long_running
+        }
 
     @property
     def leaders(self) -> list[str]:

@@ -1,26 +1,25 @@
-"""Plots a run over time: running tasks, manager roles, failed requests and secret exposure.
+"""Plots a run over time: healthy containers, manager roles, failed requests and secret exposure.
 
-Periods with an active fault are shaded. A task counts as running while its container runs,
-regardless of the managers' view. A node loses a secret together with its task, or when it crashes.
-Managers keep all secrets encrypted in their store, but the plot shows a secret on a manager only if
-it was delivered for a task there.
+Periods with an active fault are shaded. A node loses a secret together with its task, or when it
+crashes. Managers keep all secrets encrypted in their store, but the plot shows a secret on a
+manager only if it was delivered for a task there.
 
-The intervals of faults, containers and roles come from `history.py`.
+The faults, the roles and the counts of containers come from `history.py`.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
 
 from simswarm.report.canvas import Canvas
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
-from simswarm.report.history import RunHistory
+from simswarm.report.history import RunHistory, ServiceCount
 from simswarm.report.story import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -32,12 +31,10 @@ if TYPE_CHECKING:
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
-MAX_PANELS = 10
-MAX_LISTED = 40
-"""The maximum number of events listed below a figure. All events are marked on the axis."""
+MAX_PANELS = 6
+MAX_LISTED = 10
+"""With more events than this, a figure marks them only with lines, and doesn't list them."""
 _CHANGES = re.compile(r"\b(service|node) (update|scale|rollback|rm|promote|demote)\b")
-_Counts = list[tuple[float, Counter[str]]]
-"""A time series of a service's running containers, counted by image."""
 
 
 def _to_seconds(t: Instant | None, end: float) -> float:
@@ -48,13 +45,16 @@ def _to_seconds(t: Instant | None, end: float) -> float:
 def plot_running_tasks(
     records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
 ) -> Drawing:
-    """Plot the running containers of each service in a panel of its own, stacked by image.
+    """Plot the healthy containers of each service in a panel of its own, stacked by image.
 
     `ax` is a single panel, so several services get one line each there.
     """
-    services = _count_running_by_service(RunHistory(records))
+    history = RunHistory(records)
+    services = {
+        name: series.counts for name, series in sorted(history.services.items()) if series.counts
+    }
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
-    title = "Running containers, healthy or not"
+    title = "Healthy containers"
     if len(busiest) < len(services):
         title += f"\n(the {len(busiest)} services with most changes, out of {len(services)})"
     panels = max(len(busiest), 1)
@@ -63,40 +63,47 @@ def plot_running_tasks(
         _draw_service_totals(canvas, services, end)
     else:
         for axes, service in zip(canvas.panels, sorted(busiest), strict=False):
-            _draw_running_task_counts(axes, service, services[service], end)
+            _draw_counts_by_image(axes, service, services[service], end)
             canvas.add_side_legend(axes, service)
     if canvas.is_own_figure:
-        canvas.figure.supylabel("running containers", fontsize=10)
+        canvas.figure.supylabel("healthy containers", fontsize=10)
     else:
-        canvas.axes.set_ylabel("running containers")
+        canvas.axes.set_ylabel("healthy containers")
     mark_events(canvas, records, end)
     rows: list[dict[str, Cell]] = [
         {
             "service": service,
-            "seconds": t,
-            "running": counts.total(),
-            "images": " ".join(f"{image}={count}" for image, count in counts.items()),
+            "seconds": count.t / SECOND,
+            "running": count.healthy,
+            "images": " ".join(f"{image}={number}" for image, number in count.by_image.items()),
         }
-        for service, steps in services.items()
-        for t, counts in steps
+        for service, counts in services.items()
+        for count in counts
     ]
     return canvas.finish(("service", "seconds", "running", "images"), rows)
 
 
-def _draw_service_totals(canvas: Canvas, services: dict[str, _Counts], end: float) -> None:
-    for number, (service, steps) in enumerate(services.items()):
-        instants = [0.0, *(t for t, _ in steps), end]
-        totals = [0, 0, *(counts.total() for _, counts in steps)]
+def _draw_service_totals(
+    canvas: Canvas, services: Mapping[str, Sequence[ServiceCount]], end: float
+) -> None:
+    for number, (service, counts) in enumerate(services.items()):
+        instants = [0.0, *(count.t / SECOND for count in counts), end]
+        totals = [0, 0, *(count.healthy for count in counts)]
         colour, dash = canvas.choose_line_style(number)
         canvas.axes.step(instants, totals, color=colour, linestyle=dash, label=service)
     canvas.axes.locator_params("y", integer=True)
 
 
-def _draw_running_task_counts(axes: Axes, service: str, steps: _Counts, end: float) -> None:
-    instants, counts = zip(*[(0.0, Counter()), *steps, (end, steps[-1][1])], strict=True)
-    below = [0] * len(counts)
-    for number, image in enumerate(dict.fromkeys(image for step in counts for image in step)):
-        above = [low + step[image] for low, step in zip(below, counts, strict=True)]
+def _draw_counts_by_image(
+    axes: Axes, service: str, counts: Sequence[ServiceCount], end: float
+) -> None:
+    instants = [0.0, *(count.t / SECOND for count in counts), end]
+    steps = [{}, *(count.by_image for count in counts), counts[-1].by_image]
+    below = [0] * len(steps)
+    # The legend names the service even if none of its containers has ever been healthy.
+    images = list(dict.fromkeys(image for step in steps for image in step)) or [""]
+    for number, image in enumerate(images):
+        above = [low + step.get(image, 0) for low, step in zip(below, steps, strict=True)]
         axes.fill_between(
             instants,
             below,
@@ -211,7 +218,7 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
     has_waited = any(record.kind == "swarm.converged" for record in records)
     origin = "had converged" if has_waited else "was up"
     canvas.panels[-1].set_xlabel(f"seconds since the swarm {origin}")
-    if not marks:
+    if not 0 < len(marks) <= MAX_LISTED:
         return
     # Events that are too close together for separate labels share a label, such as 3–5.
     labels: dict[float, str] = {}
@@ -225,8 +232,6 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
     top.tick_params(labelsize=canvas.get_font_size(8) or rcParams["xtick.labelsize"])
     top.spines["top"].set_visible(False)
     key = [f"({number}) {t:.1f} s: {text}" for number, (t, text) in enumerate(marks, 1)]
-    if len(key) > MAX_LISTED:
-        key[MAX_LISTED:] = [f"and {len(key) - MAX_LISTED} more"]
     if spans:
         key.append("shaded: a fault is in effect")
     if not canvas.is_own_figure:
@@ -269,22 +274,6 @@ def build_event_labels(
         if fault.start / SECOND not in event_times
     ]
     return sorted(marks, key=lambda mark: mark[0])
-
-
-def _count_running_by_service(history: RunHistory) -> dict[str, _Counts]:
-    containers = history.containers.values()
-    changes = [(container.start, 1, container) for container in containers]
-    changes += [
-        (container.end, -1, container) for container in containers if container.end is not None
-    ]
-    steps: dict[str, _Counts] = {}
-    for at, change, container in sorted(changes, key=itemgetter(0)):
-        known, t = steps.setdefault(container.service, []), max(at, 0) / SECOND
-        counts = Counter({container.image: change})
-        if known:
-            counts = (known.pop() if known[-1][0] == t else known[-1])[1] + counts
-        known.append((t, counts))
-    return dict(sorted(steps.items()))
 
 
 class ExposureSpan(NamedTuple):

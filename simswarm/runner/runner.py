@@ -30,6 +30,7 @@ from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
+from simswarm.report.history import RunHistory
 from simswarm.report.left_data import find_left_behind_data
 from simswarm.report.story import format_span
 from simswarm.runner.bootstrap import (
@@ -50,6 +51,7 @@ from simswarm.runner.results.result import (
     compute_overall_verdict,
     serialize_expectation,
     serialize_flow,
+    serialize_impact,
     serialize_invariant,
     serialize_left_behind_data,
     serialize_model_notes,
@@ -799,6 +801,11 @@ class ScenarioRunner:
             "nodes": state["nodes"],
             "services": state["services"],
             "raft": state["raft"],
+            "impact": {
+                name: serialize_impact(impact)
+                for name, impact in RunHistory(world.trace).measure_impact(self.end).items()
+                if name not in world.images.one_shot
+            },
             "data_left_behind": [
                 serialize_left_behind_data(data) for data in find_left_behind_data(world.trace)
             ],

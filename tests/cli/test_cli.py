@@ -317,10 +317,27 @@ def test_diff_of_a_fork_names_the_event(cli):
     assert cli("run", "tiny.yaml", "-q", "--fork-at", "12s", "--with", "pause: m2")[0] == 0
     code, out, _ = cli("diff", "--last")
     assert code == 0
-    assert out.startswith("first difference   12.000 s")
-    assert "12.000 s  event  id=fork action=pause" in out
+    assert out.startswith("setting   events.fork: absent -> {id: fork, at: 12s, pause: {target: m2")
+    assert "first difference   12.000 s" in out
     found = json.loads(cli("diff", "--last", "--format", "json")[1])
     assert found["first_difference"]["t"] == 12.0
+
+
+@pytest.mark.slow
+def test_diff_names_the_changed_setting_and_has_a_row_for_each_run(cli, here):
+    (here / "release.yaml").write_text("""
+simswarm: 1
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+events: [{at: 10s, update: {service: web, image: "web:2"}}]
+""")
+    setting = "stack.services.web.deploy.update_config.order"
+    cli("run", "release.yaml", "-q")
+    cli("run", "release.yaml", "-q", "--set", f"{setting}=start-first")
+    lines = cli("diff", "--last")[1].splitlines()
+    assert lines[0] == f"setting   {setting}: absent -> start-first"
+    assert lines[1].startswith("first difference")
+    assert "1 of 2" in next(line for line in lines if line.startswith("  web a"))
+    assert "up to 4" in next(line for line in lines if line.startswith("  web b"))
 
 
 def test_diff_shows_how_many_more_requests_fail_in_a_fork(cli, here):

@@ -109,3 +109,21 @@ def test_narrow_bars_name_their_term_and_the_shading_is_explained():
     figure = plot_raft_roles(RECORDS, 300.0).figure
     assert "2" in [text.get_text() for text in figure.axes[0].texts]
     assert "shaded: a fault" in figure.get_supxlabel()
+
+
+def test_a_long_list_of_events_is_left_out():
+    records = [record(float(t), "", "event", text=f"job {t}") for t in range(11)]
+    assert "job 9" in plot_running_tasks(records[:10], 20.0).figure.get_supxlabel()
+    assert plot_running_tasks(records, 20.0).figure.get_supxlabel() == ""
+
+
+def test_a_container_counts_only_while_it_is_healthy():
+    health = {"service": "web", "task": "a"}
+    records = [
+        container(1.0, "w1", "a", "start", healthy=False),
+        record(3.0, "w1", "engine.health", healthy=True, **health),
+        record(5.0, "w1", "engine.health", healthy=False, **health),
+        container(6.0, "w1", "a", "die"),
+    ]
+    rows = plot_running_tasks(records, 10.0).rows
+    assert [(row["seconds"], row["running"]) for row in rows] == [(3.0, 1), (5.0, 0)]

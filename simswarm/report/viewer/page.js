@@ -17,6 +17,7 @@ const NEAR_ROWS = 10;
 const LOG_ENTRIES = 12; // entries in one line of a log
 const LETTER_WIDTH = 6.2; // of the text on a lane, in pixels
 const FAULT_ROWS = 3; // further overlapping faults are drawn without a label
+const SERVICE_LANES = 4; // with more services, the most affected ones get a lane
 const PLAY_TICKS = 600; // a whole run plays in this many ticks
 const TICK_MS = 50;
 const BOX_LETTERS = 22; // a longer name is cut in the graph of calls
@@ -555,11 +556,18 @@ class RunView {
       const states = past(track).map(([t, state]) => [t, run.states[state]]);
       if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end, letters)));
     }
-    if (run.tasks.length) {
-      const paths = { believed: area(run.believed) + area(run.running), running: area(run.running) };
-      const title = "running tasks; the band above them: believed to run, but gone";
-      const top = peak(past(run.believed));
-      lanes.push(lane("tasks", "tall", chart(title, top, paths), `0 to ${top}`));
+    const deviations = (series) => past(series).filter(([, healthy, desired]) => healthy !== desired).length;
+    const services = run.healthy.filter(([, series]) => past(series).length);
+    const mostAffected = [...services].sort(([, a], [, b]) => deviations(b) - deviations(a)).slice(0, SERVICE_LANES);
+    for (const [name, series] of services.filter((service) => mostAffected.includes(service))) {
+      const combine = (choose) => series.map(([t, healthy, desired]) => [t, choose(healthy, desired)]);
+      const [lower, upper] = [combine(Math.min), combine(Math.max)];
+      // A path of two areas is filled only between them.
+      const paths = { missing: area(upper) + area(series), surplus: area(series) + area(lower), healthy: area(lower) };
+      const top = peak(past(upper));
+      const isTall = services.length <= SERVICE_LANES / 2;
+      const content = chart(`healthy containers of ${name}, from 0 to ${top}`, top, paths);
+      lanes.push(lane(name, isTall ? "service tall" : "service", content, isTall && `0 to ${top}`));
     }
     if (run.traffic) {
       const counts = [...groupBy(past(run.traffic.failures), ([t]) => t)].map(([t, group]) => [t, failed(group)]);
@@ -857,8 +865,8 @@ class SwarmPage {
       parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
     ]);
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
-    const legend = runs.some((run) => run.tasks.length) && html("p", "lane-legend muted", "Tasks lane:",
-      ["running", "gone"].map((status) => html("span", status, STATUSES[status])));
+    const legend = runs.some((run) => run.healthy.length) && html("p", "lane-legend muted", "Containers:",
+      ["healthy", "missing", "surplus"].map((kind) => html("span", kind, kind)));
     document.body.append(
       html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
       html("footer", "playback", this.timeline.element,

@@ -5,16 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
-from itertools import accumulate
 from typing import Any
 
-from simswarm.report.history import FaultSpan
+from simswarm.report.history import FaultSpan, ServiceSeries
 from simswarm.report.outage_times import OUTAGE_KINDS
 from simswarm.report.story import Line, Story, describe_fault_span
 from simswarm.report.task_path import TaskPaths
 from simswarm.report.viewer.calls import build_call_graph
 from simswarm.report.viewer.path_data import pack_task_paths
-from simswarm.report.viewer.tracks import Status, Track, Tracks, natural_sort_key, to_milliseconds
+from simswarm.report.viewer.tracks import Track, Tracks, natural_sort_key, to_milliseconds
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import SECOND, Instant
@@ -90,8 +89,11 @@ class RunDataBuilder:
                 for line in _join_commands_with_errors(self.story)
             ],
             "faults": [_pack_fault(fault) for fault in tracks.history.faults],
-            "running": _count_tasks(tracks, ("running",)),
-            "believed": _count_tasks(tracks, ("running", "gone")),
+            "healthy": [
+                [name, _pack_series(series)]
+                for name, series in sorted(tracks.history.services.items())
+                if series.is_long_running and name not in scenario.one_shot_services
+            ],
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
             "calls": build_call_graph(scenario, self._traffic_records),
         }
@@ -122,17 +124,16 @@ def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:
     return joined
 
 
-def _count_tasks(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]]:
-    """Return the number of tasks with one of these statuses over time."""
-    changes: Counter[int] = Counter()
-    for track in tracks.tasks.values():
-        counted = False
-        for t, task in track:
-            counts = task is not None and task.status in statuses
-            changes[t] += counts - counted
-            counted = counts
-    times = sorted(t for t, change in changes.items() if change)
-    return list(zip(times, accumulate(changes[t] for t in times), strict=True))
+def _pack_series(series: ServiceSeries) -> list[tuple[int, int, int]]:
+    """Return the time, and the numbers of healthy and desired containers, for each change.
+
+    As in the result's `impact`, nothing counts as missing until the first deploy is complete.
+    """
+    start = series.complete_at or 0
+    return [
+        (to_milliseconds(t), healthy, desired if t >= start else healthy)
+        for t, healthy, desired, _ in series.counts
+    ]
 
 
 def _summarize_traffic(

@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 
 from simswarm.check.invariant import Invariant
 from simswarm.docker.update_states import format_update_state
+from simswarm.report.history import Impact
 from simswarm.report.left_data import LeftBehindData
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results import schema
@@ -244,6 +245,18 @@ def serialize_state(view: ClusterView) -> schema.State:
 def serialize_managers(members: Mapping[str, RaftProgress]) -> dict[str, schema.Manager]:
     """Return each manager's own Raft state, by name."""
     return {name: {"term": own.term, "commit": own.commit} for name, own in members.items()}
+
+
+def serialize_impact(impact: Impact) -> schema.Impact:
+    """Return the entry of a result's `impact` for one service."""
+    return {
+        "lowest": impact.lowest,
+        "highest": impact.highest,
+        "seconds_too_few": impact.time_too_few / 1e9,
+        "seconds_too_many": impact.time_too_many / 1e9,
+        "nodes_before": dict(sorted(impact.nodes_before.items())),
+        "nodes_after": dict(sorted(impact.nodes_after.items())),
+    }
 
 
 def serialize_left_behind_data(data: LeftBehindData) -> schema.LeftBehindData:

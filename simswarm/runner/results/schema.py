@@ -90,6 +90,28 @@ class Service(ServiceSummary):
     """The tasks, including the task history, ordered by slot and creation time."""
 
 
+class Impact(TypedDict):
+    """The containers of a service that really ran and were healthy, whatever the managers believed.
+
+    They are counted from the moment when the service first had all its replicas (from its creation,
+    if it never had), but not before time 0. A global service is desired on each eligible node, even
+    while that node is down.
+    """
+
+    lowest: int
+    """The lowest number of them."""
+    highest: int
+    """The highest number of them."""
+    seconds_too_few: Seconds
+    """The total time with fewer than the desired number."""
+    seconds_too_many: Seconds
+    """The total time with more than the desired number."""
+    nodes_before: dict[str, int]
+    """Their number on each node that had any, when counting began."""
+    nodes_after: dict[str, int]
+    """The same at the end of the run."""
+
+
 class Manager(TypedDict):
     """The Raft state of one manager."""
 
@@ -459,6 +481,8 @@ class Result(State):
     """
     invariants: list[Invariant]
     """The results of the [invariants](../contributing/invariants.md)."""
+    impact: NotRequired[dict[str, Impact]]
+    """The effect on each service that isn't a job or `one_shot`; absent in a Raft-only run."""
     data_left_behind: NotRequired[list[LeftBehindData]]
     """Tasks that started without the data that an earlier task in the same slot wrote; absent in a
     Raft-only run.

@@ -158,7 +158,8 @@ def test_a_link_shows_the_managers_view_beside_the_real_state_whatever_was_shown
     assert tab.locator(".node.off .gone").count() == 1
     assert "No leader. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
     assert "no suitable node" in tab.inner_text(".queue")
-    assert "believed to run, but gone" in tab.inner_text("footer")
+    assert tab.locator("footer .lane.service .label").first.inner_text().startswith("web")
+    assert "missing" in tab.inner_text("footer")
     text = tab.inner_text("body")
     press(tab, "End")
     assert {":1", ":2"} == set(tab.locator(".nodes .task b").all_inner_texts())

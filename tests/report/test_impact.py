@@ -1,0 +1,251 @@
+"""The series of a service's healthy containers, its summary `impact`, and the table."""
+
+from __future__ import annotations
+
+import io
+import sys
+from collections import Counter
+from itertools import accumulate, pairwise
+
+import pytest
+from hypothesis import given, settings
+
+import simswarm
+from simswarm.cli.show import format_impact, print_impact
+from simswarm.report.history import Impact, Period, RunHistory
+from simswarm.report.impact import ASCII, UNICODE, format_impact_table
+from simswarm.report.viewer.run_data import RunDataBuilder
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.shipped import list_shipped_scenarios
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.testing import SETTINGS, scenarios
+
+ON_WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
+
+
+def run_service(deploy, *events, workers=2, **keys):
+    return simswarm.run(
+        {
+            "simswarm": 1,
+            "begin": "converged",
+            "cluster": {"managers": 1, "workers": workers},
+            "stack": {"services": {"app": {"image": "app:1", "deploy": ON_WORKERS | deploy}}},
+            "events": list(events),
+            **keys,
+        }
+    )
+
+
+def format_table(run):
+    return format_impact({"": (run.result, run.trace)})
+
+
+# ── the result ───────────────────────────────────────────────────────────────────────────────
+
+
+def test_a_dip_counts_from_the_crash_although_the_managers_notice_it_later():
+    run = run_service({}, {"at": "10s", "crash": "running(app)"})
+    old, new = sorted(run.result["services"]["app"]["tasks"], key=lambda task: task["created"])
+    impact = run.result["impact"]["app"]
+    assert (impact["lowest"], impact["highest"], impact["seconds_too_many"]) == (0, 1, 0)
+    assert impact["seconds_too_few"] == pytest.approx(new["started"] - 10, abs=0.2)
+    assert (impact["nodes_before"], impact["nodes_after"]) == ({old["node"]: 1}, {new["node"]: 1})
+
+
+def test_a_task_behind_a_partition_counts_beside_its_replacement():
+    run = run_service({}, {"at": "10s", "partition": [["running(app)"]], "for": "2m"})
+    impact = run.result["impact"]["app"]
+    assert (impact["lowest"], impact["highest"], impact["seconds_too_few"]) == (1, 2, 0)
+    assert 100 < impact["seconds_too_many"] < 110
+
+
+def test_the_first_deploy_counts_only_if_it_never_completes():
+    complete = run_service({"replicas": 4}, begin=None).result["impact"]["app"]
+    assert (complete["lowest"], complete["seconds_too_few"]) == (4, 0)
+    limited = {"replicas": 4, "placement": {"max_replicas_per_node": 1}}
+    impact = run_service(limited, begin=None, until="30s").result["impact"]["app"]
+    assert (impact["lowest"], impact["highest"], impact["nodes_before"]) == (0, 3, {})
+    assert impact["seconds_too_few"] == pytest.approx(30, abs=0.1)
+
+
+def test_a_crash_at_time_zero_comes_after_the_initial_placement():
+    run = run_service({"replicas": 2}, {"at": "0s", "crash": "w1"})
+    assert run.result["impact"]["app"]["nodes_before"] == {"w1": 1, "w2": 1}
+
+
+def test_the_desired_number_follows_a_scale():
+    run = run_service({"replicas": 2}, {"at": "10s", "scale": {"app": 4}}, until="1m")
+    impact = run.result["impact"]["app"]
+    assert 0 < impact["seconds_too_few"] < 2
+    assert (impact["highest"], impact["seconds_too_many"]) == (4, 0)
+
+
+@pytest.mark.parametrize(
+    ("event", "too_few", "too_many"),
+    [
+        ({"crash": "w1"}, 50, 0),
+        ({"partition": [["w1"]]}, 0, 0),
+        ({"drain": "w1"}, 0, 3),
+        ({"join": "w3"}, 3, 0),
+        ({"docker": "service update -d --constraint-add node.hostname==w2 app"}, 0, 3),
+        ({"remove": {"service": "app"}}, 0, 3),
+    ],
+    ids=str,
+)
+def test_a_global_service_is_desired_on_each_eligible_node(event, too_few, too_many):
+    run = run_service({"mode": "global"}, {"at": "10s", **event}, until="1m")
+    impact = run.result["impact"]["app"]
+    assert impact["seconds_too_few"] == pytest.approx(too_few, abs=0.5)
+    assert impact["seconds_too_many"] == pytest.approx(too_many, abs=0.5)
+
+
+def test_jobs_and_one_off_commands_have_no_impact_and_no_row():
+    once = {"restart_policy": {"condition": "none"}}
+    job = {"mode": "replicated-job"}
+    for run in (
+        run_service(once, one_shot=["app"]),
+        run_service(job, images={"app:1": {"job": "1s"}}),
+    ):
+        assert run.result["impact"] == {}
+        assert format_table(run) == []
+
+
+STACK = {
+    "services": {
+        "web": {"image": "web:1", "deploy": {"replicas": 4}},
+        "db": {"image": "db:1", "healthcheck": {"test": "pg_isready", "interval": "3s"}},
+    }
+}
+
+
+@pytest.mark.slow
+@settings(SETTINGS, max_examples=20, derandomize=True)
+@given(scenarios(stack=STACK, operations=False, min_events=2))
+def test_the_impact_is_what_the_engines_themselves_hold(example):
+    runner = ScenarioRunner(simswarm.load_scenario(example.text), until=150 * SECOND)
+    runner.form()
+    world, containers = runner.world, {}
+    # Removing a container takes longer than one slice, so none escapes.
+    for t in range(0, 150 * SECOND + 1, 100 * MILLISECOND):
+        runner.advance(t)
+        for name, host in world.hosts.items():
+            containers |= dict.fromkeys(host.engine.containers.values(), name)
+    runner.play()
+    result = runner.finish().result
+    end = round(result["simulated_seconds"] * SECOND)
+
+    for service, replicas in (("web", 4), ("db", 1)):
+        changes, nodes = Counter({end: 0}), Counter()
+        for container, node in containers.items():
+            since = container.healthy_at if service == "db" else container.started
+            if container.config.service == service and since is not None:
+                changes[max(0, since - world.origin)] += 1
+                if until := container.unhealthy_at or container.ended:
+                    changes[max(0, until - world.origin)] -= 1
+                else:
+                    nodes[node] += 1
+        times = sorted(changes)
+        counts = list(accumulate(changes[t] for t in times))
+        first = next((i for i, count in enumerate(counts) if count >= replicas), None)
+        impact = result["impact"][service]
+        assert impact["nodes_after"] == nodes
+        if first is None:
+            assert impact["lowest"] == 0
+            continue
+        spans = list(zip(pairwise(times[first:]), counts[first:], strict=False))
+        too_few = sum(b - a for (a, b), count in spans if count < replicas)
+        too_many = sum(b - a for (a, b), count in spans if count > replicas)
+        assert (impact["lowest"], impact["highest"]) == (min(counts[first:]), max(counts[first:]))
+        assert impact["seconds_too_few"] == too_few / SECOND
+        assert impact["seconds_too_many"] == too_many / SECOND
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", list_shipped_scenarios())
+def test_the_table_the_plot_the_viewer_and_availability_agree(name):
+    run = simswarm.run(name)
+    impacts = run.result["impact"]
+    history = RunHistory(run.trace)
+    starts = {service: history.services[service].complete_at or 0 for service in impacts}
+    table = format_table(run)
+    assert max(map(len, table), default=0) <= 100
+    plotted = run.plot("tasks").rows
+    page = RunDataBuilder(run.scenario)
+    page.add(run.trace)
+    lanes = dict(page.build(round(run.result["simulated_seconds"] * SECOND))["healthy"])
+    assert lanes.keys() == impacts.keys()
+    # A window opens before the other things that happen at its first instant.
+    windows = {service: f"{t + 1}ns..end" for service, t in starts.items()}
+    expect = [
+        {"name": service, "availability": {"service": service, "min": 1, "during": window}}
+        for service, window in windows.items()
+    ]
+    until = f"{round(run.result['simulated_seconds'] * SECOND)}ns"
+    judged = simswarm.run(name, set={"expect": expect, "until": until}).result["expectations"]
+    available = {result["name"]: result["measured"] for result in judged}
+
+    for service, impact in impacts.items():
+        start = starts[service]
+        rows = [row for row in plotted if row["service"] == service]
+        in_plot = [row["running"] for row in rows if row["seconds"] >= start / SECOND]
+        in_lane = [count for _, count, _ in lanes[service]][-len(in_plot) :]
+        assert in_lane == in_plot
+        assert (min(in_plot), max(in_plot)) == (impact["lowest"], impact["highest"])
+        assert available[service] == impact["lowest"]
+        line = next((line for line in table if line.split()[0] == service), None)
+        if line is not None or impact["seconds_too_few"] or impact["seconds_too_many"]:
+            assert f"  {impact['lowest']} of " in line
+
+
+# ── the table ────────────────────────────────────────────────────────────────────────────────
+
+
+def build_impact(desired, counts, before, after):
+    """Return an impact in which each count lasts for ten seconds."""
+    periods = (
+        Period(10 * SECOND * index, 10 * SECOND * (index + 1), healthy, desired)
+        for index, healthy in enumerate(counts)
+    )
+    return Impact(tuple(periods), before, after)
+
+
+def test_the_strip_shows_shares_for_one_and_for_a_hundred_replicas():
+    impacts = {
+        "db": build_impact(1, [1, 0, 2, 1], {"w1": 1}, {"w2": 1}),
+        "web": build_impact(100, [100, 1, 99, 100], {"w1": 50, "w2": 50}, {"w1": 50, "w2": 50}),
+    }
+    assert format_impact_table({"": impacts}, width=98, symbols=UNICODE) == [
+        "healthy  0s      10s     20s     30s       lowest    too few  too many         w1   w2",
+        "db       ▇▇▇▇▇▇▇▇00000000++++++++▇▇▇▇▇▇▇▇  0 of 1    10.0 s   10.0 s, up to 2  1→0  0→1",
+        "web      ▇▇▇▇▇▇▇▇▁▁▁▁▁▁▁▁▅▅▅▅▅▅▅▅▇▇▇▇▇▇▇▇  1 of 100  20.0 s   -                50   50",
+        "(▇ as desired, ▁▅ fewer, 0 none, + more, 1→2 on that node at the start and at the end)",
+    ]
+
+
+def test_a_short_dip_is_visible_in_a_long_run():
+    periods = (Period(0, 5, 1, 1), Period(5, 6, 0, 1), Period(6, 3600 * SECOND, 1, 1))
+    lines = format_impact_table({"": {"db": Impact(periods, {}, {})}}, width=98, symbols=ASCII)
+    assert lines[1].split()[1] == "0" + "#" * 31
+
+
+@pytest.mark.parametrize("symbols", [UNICODE, ASCII])
+def test_with_many_nodes_and_services_only_those_that_changed_are_shown(symbols):
+    before = {f"w{number}": 1 for number in range(1, 101)}
+    after = {node: 2 if node == "w3" else 1 for node in before if node != "w70"}
+    impacts = {f"calm{number}": build_impact(1, [1], {"m1": 1}, {"m1": 1}) for number in range(20)}
+    impacts["long-name-" * 6] = build_impact(100, [100, 99, 100], before, after)
+    lines = format_impact_table({"": impacts}, width=98, symbols=symbols)
+    assert max(map(len, lines)) <= 98
+    assert lines[2].split() == ["on", "node", "w70", "w3"]
+    assert lines[4] == "not shown: 98 nodes without a change"
+    assert lines[-1] == "20 other services kept all replicas on the same nodes"
+
+
+def test_a_stream_without_unicode_gets_the_ascii_form(monkeypatch):
+    run = run_service({}, {"at": "10s", "crash": "running(app)"})
+    stream = io.TextIOWrapper(io.BytesIO(), encoding="ascii")
+    monkeypatch.setattr(sys, "stdout", stream)
+    print_impact(run)
+    text = stream.buffer.getvalue().decode()
+    assert "1->0" in text
+    assert "#000" in text
