@@ -15,7 +15,7 @@ from unittest.mock import patch
 from simswarm.cli.app import run
 
 CONSOLE_BLOCK = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
-FAILURE = re.compile(r"FAIL|^\d+ failed| error\[[a-z]| 0 of \d+ pass", re.MULTILINE)
+FAILURE = re.compile(r"FAIL|^\d+ failed| error\[[a-z]| no in \d+:", re.MULTILINE)
 """Output that implies exit code 1."""
 
 

@@ -145,8 +145,8 @@ def flags(
         typer.Option(
             "--format",
             metavar="FORMAT",
-            help="Output format: text, json or ndjson. audit, run and check also support junit "
-            "and github.",
+            help="Output format: text, json or ndjson. audit, run, sweep and check also support "
+            "junit and github.",
         ),
     ] = "text",
     quiet: Annotated[
@@ -172,9 +172,10 @@ def flags(
     ] = False,
 ) -> None:
     """Store the global flags in `state`."""
-    if format in PIPELINE_FORMATS and context.invoked_subcommand not in ("audit", "run", "check"):
+    supports_ci = context.invoked_subcommand in ("audit", "run", "sweep", "check")
+    if format in PIPELINE_FORMATS and not supports_ci:
         raise typer.BadParameter(
-            f"{format} is supported only by audit, run and check", param_hint="--format"
+            f"{format} is supported only by audit, run, sweep and check", param_hint="--format"
         )
     state.format = format
     state.quiet = quiet

@@ -162,7 +162,7 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
     paths = [by] if by and kind == "ecdf" else table.grid
     samples = table.samples(name, paths)
     for label, sample in samples.items():
-        print_status(f"  {label}: {plural(sample.size, 'run')}  {sample.summary}")
+        print_status(f"  {label}: {plural(sample.size, 'run')}  {table.summarize(name, sample)}")
     for note in table.list_notes(paths):
         print_status(f"note: {note}")
     for note in build_censoring_notes(samples.values()):

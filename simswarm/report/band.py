@@ -35,7 +35,6 @@ Curve = Mapping[str, Sample]
 COUNTS = ("sample", "value", "runs", "censored", "partial", "unmeasured")
 QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
 LEGEND_TITLE = "point: median · bar: its 95 % interval · shaded: 10 to 90 % of runs"
-SHORT_LEGEND_TITLE = "median with 95 % CI; shaded: 10–90 % of runs"
 RANGE_MARK_WIDTH = 14
 """The width of the mark that replaces the band at an isolated value, in points."""
 MIN_RUNS_FOR_INTERVAL = 6
@@ -90,9 +89,8 @@ def plot_percentile_band(
     samples = [sample for curve in curves.values() for sample in curve.values()]
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     bottom = 1.15 * min([0.0, *(value for sample in samples for value in sample.reached)])
-    canvas.notes += (
-        [LEGEND_TITLE, *build_censoring_notes(samples)] if ax is None else [SHORT_LEGEND_TITLE]
-    )
+    if canvas.is_own_figure:
+        canvas.notes += [LEGEND_TITLE, *build_censoring_notes(samples)]
     rows: list[dict[str, Cell]] = []
     note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
@@ -116,7 +114,7 @@ def plot_percentile_band(
     axes.set(ylabel=unit, ymargin=0)
     _draw_x_axis(canvas, parameter, places)
     canvas.add_grid()
-    if any(0 < sample.size < MIN_RUNS_FOR_INTERVAL for sample in samples):
+    if canvas.is_own_figure and any(0 < sample.size < MIN_RUNS_FOR_INTERVAL for sample in samples):
         canvas.notes.append(
             f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
         )

@@ -137,6 +137,9 @@ def _fit_text(axes: Axes, notes: Sequence[str]) -> None:
         below += _add_legend_below(axes, notes, width)
         if cell is not None:
             height = min(height, cell.height * points - below - 2 * PADDING)
+            if (grid := axes.get_gridspec()) is not None and grid.ncols > 1:
+                # A layout engine also shortens these axes for the legend of a neighbor in the row.
+                height = min(height, cell.height * points / 2)
         for (label, text), room in zip(labels, (width - left, height), strict=True):
             label.set_text(_wrap_to_width(text, room, label.get_fontproperties()))
     _add_legend_below(axes, notes, width)

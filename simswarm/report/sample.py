@@ -81,12 +81,12 @@ class Sample(Value, frozen=True):
             return None
         return _select_nearest_rank(self.reached + self.waited, share)
 
-    def format_quantile(self, share: float) -> str:
-        """Format a quantile as `12.34`, as `> 55 s` if censored, or as `-` if there are no runs."""
+    def format_quantile(self, share: float, unit: str = "") -> str:
+        """Format a quantile as `12.34` and `unit`, as `> 55 s` if censored, or as `-` if empty."""
         if (bound := self.quantile_bound(share)) is not None:
             return format_bound(bound)
         value = self.quantile(share)
-        return "-" if value is None else f"{value:.2f}"
+        return "-" if value is None else f"{value:.2f}{unit}"
 
     def quantile_columns(self, percents: Iterable[int]) -> dict[str, float | None]:
         """Return table columns for the given percentiles, by column name.
@@ -137,10 +137,15 @@ class Sample(Value, frozen=True):
         high = latest[_find_confidence_rank(self.size, 1 - share, risk)]
         return low, high
 
-    @property
-    def summary(self) -> str:
-        """A one-line summary: p50, p90, p99, and the numbers of runs without an exact value."""
-        parts = [f"p{percent} {self.format_quantile(percent / 100)}" for percent in (50, 90, 99)]
+    def summarize(self, unit: str) -> str:
+        """Return one line with p50, p90, p99, and the numbers of runs without an exact value.
+
+        Args:
+            unit: The text after each exact value, such as ` s`.
+        """
+        parts = [
+            f"p{percent} {self.format_quantile(percent / 100, unit)}" for percent in (50, 90, 99)
+        ]
         if self.waited:
             runs = plural(self.size, "run")
             parts.append(f"({len(self.waited)} of {runs} {format_bound(min(self.waited))})")
@@ -177,13 +182,11 @@ def compute_axis_maximum(samples: Sequence[Sample], limits: Sequence[Limit]) -> 
 
 
 def draw_limits(axes: Axes, limits: Sequence[Limit], edge: float, *, is_vertical: bool) -> None:
-    """Mark each limit with a line, or only name it in the legend if it is beyond `edge`."""
+    """Mark each limit with a line, unless it is beyond `edge`."""
     draw_line = axes.axvline if is_vertical else axes.axhline
     for limit in limits:
         if limit.value <= edge:
             draw_line(limit.value, color="black", linestyle="--", linewidth=1, label=limit.label)
-        else:
-            axes.plot([], [], " ", color="black", label=f"{limit.label} (off scale)")
 
 
 def _select_nearest_rank(values: Sequence[float], share: float) -> float:
@@ -219,6 +222,14 @@ def compute_wilson_interval(
     return low, high
 
 
+def _label_curve(name: str, sample: Sample, *, counts_runs: bool) -> str | None:
+    """Return a curve's legend entry. Runs without an exact value are always mentioned."""
+    if not counts_runs and not sample.describe_unknown():
+        return None if name == ALL_RUNS else name
+    runs = sample.describe_runs()
+    return runs if name == ALL_RUNS else f"{name} ({runs})"
+
+
 def ecdf(
     title: str,
     unit: str,
@@ -252,16 +263,11 @@ def ecdf(
     canvas = Canvas(title, ax)
     axes = canvas.axes
     edge = 1.1 * compute_axis_maximum(list(samples.values()), limits)
-    counts = {sample.describe_runs() for sample in samples.values()}
-    # The caller's axes may be narrow, so their legend states a common number of runs only once.
-    is_count_shared = not canvas.is_own_figure and len(samples) > 1 and len(counts) == 1
-    canvas.notes += [f"each curve: {count}" for count in counts if is_count_shared]
     rows: list[dict[str, Cell]] = []
     for number, (name, sample) in enumerate(samples.items()):
         instants, shares = sample.curve()
         colour, dash = canvas.choose_line_style(number)
-        runs = sample.describe_runs()
-        label = runs if name == ALL_RUNS else name if is_count_shared else f"{name} ({runs})"
+        label = _label_curve(name, sample, counts_runs=canvas.is_own_figure)
         # later curves are thinner, so that equal ones don't hide each other
         width = rcParams["lines.linewidth"] * (2 - (number + 1) / len(samples))
         first = instants[0] if sample.reached else 0.0

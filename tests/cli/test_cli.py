@@ -572,8 +572,8 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
         [sys.executable, "-m", "simswarm", *words], capture_output=True, text=True, check=False
     )
     (failure,) = json.loads(done.stdout)["failures"]
-    heading = "FAIL  seeds 3, 4 with cluster.workers=2\n  not passed: comes up in 2 runs"
-    assert f"{heading}\n  again  {failure['again']}\n" in done.stderr
+    heading = "FAIL  seeds 3, 4 with cluster.workers=2"
+    assert f"{heading}\nagain  {failure['again']}\n" in done.stderr
     assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
     assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
 

@@ -198,7 +198,7 @@ def test_run_and_check_write_the_formats_of_pipelines(capsys):
         assert line.startswith("::error file=x.yaml,line=2,")
         assert line.endswith("%0Adid you mean 'cluster'?")
     assert run(["init", "stack.yml", "--format", "junit"]) == 2
-    assert "is supported only by audit, run and check" in capsys.readouterr().err
+    assert "is supported only by audit, run, sweep and check" in capsys.readouterr().err
 
 
 def test_a_service_that_is_scaled_to_zero_does_not_lose_its_pin(capsys):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -66,7 +67,7 @@ def test_sweep_and_plot_name_unused_images_and_failed_expectations(file, capsys)
     grid = ["--grid=images.api:2.listen=2s,20s", "--grid=images.apy:2.pull=1s"]
     run(["sweep", str(file), "--seeds=1..1", "-j1", f"--out={out}", *grid])
     swept = "".join(capsys.readouterr())
-    assert "not passed: quick in 1 run" in swept
+    assert re.search(r"quick\n.* no: ", swept)
     assert [row["not_passed"] for row in read_csv(out / "runs.csv")] == ["quick", "quick"]
     run(["plot", str(out), "--by=listen"])
     for text in (swept, capsys.readouterr().err, next(out.glob("*.svg")).read_text()):
@@ -107,4 +108,4 @@ def test_a_semicolon_does_not_split_the_name_of_a_failed_expectation(tmp_path, c
         "expect: [{name: 'one; two', always: 'false'}]\n"
     )
     run(["sweep", str(file), "--seeds=1..1", "-j1", f"--out={tmp_path / 'out'}"])
-    assert "not passed: one; two in 1 run" in "".join(capsys.readouterr())
+    assert "pass    one; two\n0 of 1  no\n" in "".join(capsys.readouterr())

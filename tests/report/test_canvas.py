@@ -50,14 +50,25 @@ def list_entries(legend):
         (Sample((), (55.0,)), 60, True),
     ],
 )
-def test_a_distant_limit_is_only_named_in_the_legend(sample, limit, is_shown):
+def test_a_distant_limit_is_neither_drawn_nor_named(sample, limit, is_shown):
     limits = [Limit(limit, "s")]
     curve = ecdf("T", "s", {"all": sample}, limits).figure
     band = plot_percentile_band("T", "x", "s", {"all": {"1": sample}}, limits).figure
     for figure, (_, edge) in ((curve, curve.axes[0].get_xlim()), (band, band.axes[0].get_ylim())):
         assert (edge > limit) == is_shown
-        label = f"limit {limit} s" if is_shown else f"limit {limit} s (off scale)"
-        assert list_entries(figure.legends[0])[-1] == label
+        entries = [entry for entry in list_entries(figure.legends[0]) if "limit" in entry]
+        assert entries == ([f"limit {limit} s"] if is_shown else [])
+
+
+@pytest.mark.parametrize("by", [None, TICK])
+def test_the_users_axes_get_no_caption(by):
+    from matplotlib.figure import Figure
+
+    axes = Figure().subplots()
+    table = build_table()
+    table[table["seed"] <= 3].plot(by=by, ax=axes)
+    legend = axes.get_legend()
+    assert legend is None or not legend.get_title().get_text()
 
 
 def test_the_measure_of_a_function_has_no_unit_and_may_be_negative():
@@ -80,7 +91,7 @@ def test_two_panels_fit_one_column_of_a_paper(layout, shape, height):
         if layout == "tight afterwards":
             figure.tight_layout()
         figure.draw_without_rendering()
-    legends = [axes.get_legend().get_window_extent() for axes in figure.axes]
+    legends = [first.get_legend().get_window_extent()]  # A single band needs no legend.
     labels = [axis.label for axes in figure.axes for axis in (axes.xaxis, axes.yaxis)]
     boxes = [*legends, *(label.get_window_extent() for label in labels), first.bbox, second.bbox]
     for box in boxes:

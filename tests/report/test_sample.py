@@ -33,7 +33,7 @@ def test_censored_runs_keep_the_curve_below_one(values, never):
 
 def test_a_censored_run_gives_no_weight_to_the_runs_that_recovered():
     sample = Sample((20.17,), (18.9,))
-    assert sample.summary.startswith("p50 > 18.9 s  p90 > 20.1 s  p99 > 20.1 s")
+    assert sample.summarize(" s").startswith("p50 > 18.9 s  p90 > 20.1 s  p99 > 20.1 s")
     assert sample.curve() == ([18.9, 20.17], [0, 0.5])
 
 
@@ -78,7 +78,7 @@ def test_nothing_to_draw_is_an_error_not_an_empty_figure():
 
 def test_a_censored_quantile_is_a_lower_bound():
     sample = Sample((10.0, 20.0), (55.09, 70.0))
-    assert sample.summary == "p50 20.00  p90 > 70 s  p99 > 70 s  (2 of 4 runs > 55 s)"
+    assert sample.summarize(" s") == "p50 20.00 s  p90 > 70 s  p99 > 70 s  (2 of 4 runs > 55 s)"
     assert sample.quantile_columns([50, 75]) == {
         "p50": 20, "p50_above": None, "p75": None, "p75_above": 55.09,
     }  # fmt: skip

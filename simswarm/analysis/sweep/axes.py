@@ -26,6 +26,18 @@ class Axis(NamedTuple):
     """`s` or `%`; empty for a count."""
     short_title: str | None = None
     """A title for small axes, if `title` is too long for them."""
+    qualifier: str = ""
+    """A word that says what a value means where there is no title, such as `failed`."""
+
+    @property
+    def spaced_symbol(self) -> str:
+        """The symbol as it follows a number: ` s` or `%`."""
+        return " s" if self.symbol == "s" else self.symbol
+
+    @property
+    def suffix(self) -> str:
+        """The symbol and the qualifier, such as `% failed`."""
+        return f"{self.spaced_symbol} {self.qualifier}".rstrip()
 
     @property
     def unit(self) -> str:
@@ -62,11 +74,11 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
         case expect.Availability():
             return _build_availability_axis(check)
         case expect.DataKept():
-            return Axis("tasks that lost their data", 0)
+            return Axis("tasks that lost their data", 0, qualifier="lost data")
         case expect.Raft(leader_changes=None):
-            return Axis("committed entries lost", check.committed_lost)
+            return Axis("committed entries lost", check.committed_lost, qualifier="lost")
         case expect.Raft():
-            return Axis("changes of leader", check.leader_changes)
+            return Axis("changes of leader", check.leader_changes, qualifier="changes")
         case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
         case expect.DeadlineExpectation() | expect.Eventually():
@@ -84,15 +96,18 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
     """
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
-        return Axis(f"p{percent} of latencies in seconds", seconds(limit), "s")
+        title = f"p{percent} of latencies in seconds"
+        return Axis(title, seconds(limit), "s", qualifier=f"p{percent} latency")
     if isinstance(check.failed_requests, Portion):
-        return Axis("failed requests in %", check.failed_requests.millionths / 1e4, "%")
+        share = check.failed_requests.millionths / 1e4
+        return Axis("failed requests in %", share, "%", qualifier="failed")
     if check.failed_requests is not None:
-        return Axis("failed requests", check.failed_requests)
+        return Axis("failed requests", check.failed_requests, qualifier="failed")
     if check.broken_connections is not None:
-        return Axis("broken connections", check.broken_connections)
+        return Axis("broken connections", check.broken_connections, qualifier="broken")
     if isinstance(check.min, Portion):
-        return Axis("lowest share of running tasks in %", check.min.millionths / 1e4, "%")
+        share = check.min.millionths / 1e4
+        return Axis("lowest share of running tasks in %", share, "%", qualifier="healthy")
     if check.min is not None:
-        return Axis("lowest number of running tasks", check.min)
-    return Axis("longest downtime in seconds", seconds(check.max_downtime), "s")
+        return Axis("lowest number of running tasks", check.min, qualifier="healthy")
+    return Axis("longest downtime in seconds", seconds(check.max_downtime), "s", qualifier="down")

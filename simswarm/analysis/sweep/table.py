@@ -370,7 +370,7 @@ class Table:
                 f"`by` must be a grid path: the grid varies {', '.join(self.grid) or 'nothing'}, "
                 f"not '{by}'"
             )
-        axis = Axis(measure) if self._scenario is None else build_axis(self._scenario, measure)
+        axis = self._build_axis(measure)
         limit_varies = any(path.startswith("expect.") for path in self.grid)
         limits = [] if axis.limit is None or limit_varies else [Limit(axis.limit, axis.unit)]
         title = f"{self.name}: {measure}"
@@ -408,6 +408,22 @@ class Table:
         )
         return self._protect_inputs(drawing)
 
+    def _build_axis(self, measure: str) -> Axis:
+        return Axis(measure) if self._scenario is None else build_axis(self._scenario, measure)
+
+    def summarize(self, measure: str, values: Sample) -> str:
+        """Return the quantiles of a sample in one line, with their unit and their meaning.
+
+        Args:
+            measure: One of `measures`.
+            values: A sample of that measure.
+
+        :meta private:
+        """
+        axis = self._build_axis(measure)
+        summary = values.summarize(axis.spaced_symbol)
+        return f"{summary}  [{axis.title}]" if axis.qualifier else summary
+
     def _list_legend_notes(self, paths: Sequence[str]) -> list[str]:
         notes = self.list_notes(paths)
         if failed := int(np.sum(self["verdict"] == "bug")):
@@ -425,7 +441,10 @@ class Table:
         for label, rows in _group_rows(self._rows, self.grid).items():
             verdicts = sorted(Counter(row["verdict"] for row in rows).items())
             lines.append(f"{label}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
-            lines += [f"    {name:<20} {sample(rows, name).summary}" for name in self.measures]
+            lines += [
+                f"    {name:<20} {self.summarize(name, sample(rows, name))}"
+                for name in self.measures
+            ]
             lines += [f"    note: {note}" for note in summarize_notes(rows)]
         lines += build_censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [

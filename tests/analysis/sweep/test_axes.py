@@ -16,7 +16,7 @@ cluster: {managers: 1, workers: 0}
 until: 15s
 stack: {services: {web: {image: "web:1"}}}
 expect:
-  - {name: up, running: {service: web, exactly: 1, within: 9s}}
+  - {name: up, running: {service: web, exactly: 1, within: 5s}}
   - {eventually: services.web.running == 1, within: 8s}
   - {raft: {leader_changes: 3, committed_lost: 7}}
   - {raft: {committed_lost: 5}}
@@ -45,5 +45,5 @@ def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
     assert run(["sweep", "limits.yaml", "-j", "1", "--out", "sweep"]) == 0
     assert run(["plot", str(next(tmp_path.rglob("runs.csv")).parent), "--out", "up"]) == 0
     figure = (tmp_path / "up.svg").read_text()
-    assert "limit 9 s" in figure
+    assert "limit 5 s" in figure
     assert "seconds until 'up' holds" in figure

@@ -99,7 +99,7 @@ def test_a_swarm_that_keeps_its_leader_waits_for_no_election():
 )
 def test_a_time_after_an_event_that_did_not_happen_has_no_bound(event):
     row = sweep_row(events=[{"id": "x", **event}], expect=[{"converged": {"after": "x"}}])
-    assert sample([row], "converged").summary.endswith("p99 -  nothing to measure in 1 run")
+    assert sample([row], "converged").summarize(" s").endswith("p99 -  nothing to measure in 1 run")
 
 
 @pytest.mark.parametrize(("until", "shown"), [("", "fail 91."), ("until: 30s", "fail > 25 s")])

@@ -48,7 +48,7 @@ def test_an_election_that_may_never_be_needed_has_no_lower_bound(fault):
 
 def test_an_election_after_a_lost_leader_has_a_bound_and_its_run_is_counted_once():
     row = sweep_row(ELECTION, "leader_elected", **{"events.fault.crash": "leader"})
-    assert sample([row], "leader_elected").summary.endswith("(1 of 1 run > 3 s)")
+    assert sample([row], "leader_elected").summarize(" s").endswith("(1 of 1 run > 3 s)")
 
 
 def test_a_time_that_may_be_zero_has_no_lower_bound():
@@ -101,9 +101,8 @@ def test_a_cell_whose_update_was_rolled_back_gets_a_note(tmp_path, monkeypatch, 
     sweep = ["sweep", "web.yaml", "--seeds=1..2", "-j1", '--grid=images["web:2"].pull=2s,missing']
     note = "the update of web was rolled back in 2 runs"
     run(sweep)
-    before, _, after = capsys.readouterr().out.partition("pull=missing:")
-    assert "rolled back" not in before
-    assert note in after
+    notes = [line for line in capsys.readouterr().out.splitlines() if "rolled back" in line]
+    assert notes == [f'note  {note} with images["web:2"].pull=missing']
     run([*sweep, "--format=json"])
     assert json.loads(capsys.readouterr().out)["notes"] == {'images["web:2"].pull=missing': [note]}
 
