@@ -52,6 +52,7 @@ SIDEBAR = {
         "docs/how-to/networks",
         "docs/how-to/sweep",
         "docs/how-to/strategies",
+        "docs/how-to/experiments",
         "docs/how-to/live",
         "docs/how-to/validate",
     ],

@@ -77,6 +77,17 @@ def test_the_guide_to_sweeps_prints_what_it_quotes(tmp_path, monkeypatch):
             load_scenario("outage.yaml", {path: yaml.safe_load(value)})
 
 
+@pytest.mark.slow
+def test_the_recipes_for_experiments_print_what_their_guide_quotes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    page = DOCS / "how-to/experiments.md"
+    write_examples(page, tmp_path)
+    examples = find_examples(page.read_text())
+    assert len(examples) == page.read_text().count("```python") > 0
+    for example in examples:
+        check_example(example)
+
+
 @pytest.mark.parametrize("name", ["live.md", "validate.md"])
 def test_the_commands_that_need_docker_have_valid_command_lines(name):
     """Only parse the commands; `tests/live` runs each kind of them with a smaller scenario."""
