@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from simswarm.report.task_path import TaskPath
     from simswarm.swarm.base.trace import TraceRecord
     from simswarm.swarm.manager.scheduler.explain import Decision
+    from simswarm.swarm.model.specs import Resources
 
 
 @handle_errors
@@ -147,6 +148,8 @@ def _print_explanation(explanation: Explanation) -> None:
             print_text("  not scheduled yet: there is no leader, or the task is still new")
         return
     print_text(f"  {_describe_decision(explanation, decision)}")
+    if requested := _list_amounts(decision.requested, decision.requested):
+        print_text(f"  the task requests {_format_amounts(requested)}")
     put("")
     for line in _format_table(decision):
         put(f"  {line}")
@@ -172,8 +175,8 @@ def _describe_decision(explanation: Explanation, decision: Decision) -> str:
 def _format_table(decision: Decision) -> list[str]:
     """Format a scheduling decision as a table with one line per node.
 
-    Each line has the filter results up to the first failed filter, followed by the ranking
-    criteria of `spread`. Other strategies don't see failures.
+    Each line has the result of every filter, followed by the ranking criteria of `spread`. Other
+    strategies don't see failures.
     """
     head = ["node", *decision.filters, *decision.preferences]
     first_rank = 0 if decision.strategy.is_spread else 1
@@ -181,9 +184,8 @@ def _format_table(decision: Decision) -> list[str]:
     rows = [head]
     for candidate in decision.candidates:
         results = ["yes" if passed else "NO" for passed in candidate.passed]
-        if "NO" in results:
-            first = results.index("NO")
-            results[first + 1 :] = ["-"] * (len(results) - first - 1)
+        if free := _list_amounts(candidate.free, decision.requested):
+            results[decision.filters.index("resources")] += f" ({_format_amounts(free)} free)"
         ranks = [str(candidate.failures), str(candidate.service_tasks), str(candidate.all_tasks)]
         rows.append(
             [
@@ -199,6 +201,41 @@ def _format_table(decision: Decision) -> list[str]:
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
         for row in rows
     ]
+
+
+def _list_amounts(resources: Resources, requested: Resources) -> dict[str, Any]:
+    """Return the amounts in `resources` of those kinds that a task requests."""
+    from simswarm.swarm.model.resources import is_named
+
+    amounts: dict[str, Any] = {}
+    if requested.nano_cpus:
+        amounts["cpus"] = resources.nano_cpus / 1e9
+    if requested.memory_bytes:
+        amounts["memory_bytes"] = resources.memory_bytes
+    if requested.generic:
+        amounts["generic"] = {
+            wanted.kind: sum(
+                1 if is_named(unit) else unit.count
+                for unit in resources.generic
+                if unit.kind == wanted.kind
+            )
+            for wanted in requested.generic
+        }
+    return amounts
+
+
+def _format_amounts(amounts: dict[str, Any]) -> str:
+    """Format the result of `_list_amounts`, as in `0.5 CPUs, 512MiB, 1 gpu`."""
+    from simswarm.docker.units import format_size
+
+    parts = []
+    if "cpus" in amounts:
+        parts.append(f"{amounts['cpus']:g} {'CPU' if amounts['cpus'] == 1 else 'CPUs'}")
+    if "memory_bytes" in amounts:
+        # Tasks can have reserved more than a node has, if the node has returned with less memory.
+        parts.append(format_size(max(0, amounts["memory_bytes"])))
+    parts += [f"{count} {kind}" for kind, count in amounts.get("generic", {}).items()]
+    return ", ".join(parts)
 
 
 def _encode_path(path: TaskPath) -> list[dict[str, Any]]:
@@ -236,12 +273,14 @@ def _encode_explanation(explanation: Explanation) -> dict[str, Any]:
             "preassigned": decision.preassigned,
             "strategy": decision.strategy.name,
             "reason": decision.reason,
+            "requested": _list_amounts(decision.requested, decision.requested),
             "nodes": [
                 {
                     "node": candidate.node,
                     "chosen": candidate.chosen,
                     "fits": candidate.fits,
                     "filters": dict(zip(decision.filters, candidate.passed, strict=True)),
+                    "free": _list_amounts(candidate.free, decision.requested),
                     "preferences": dict(
                         zip(decision.preferences, candidate.preference_values, strict=False)
                     ),

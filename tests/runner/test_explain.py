@@ -127,3 +127,30 @@ def test_an_ignored_preference_is_noted_and_has_no_column(
 
     assert run(["explain", "last", "task", "web.1"]) == 0
     assert "zone" not in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_every_rejecting_filter_is_shown_with_the_amounts(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    deploy = {
+        "placement": {"constraints": ["node.hostname == w1"]},
+        "resources": {"reservations": {"cpus": "0.5", "memory": "3G"}},
+    }
+    nodes = {"m1": {"cpus": 1, "memory": "2GiB"}, "w1": {"cpus": 2, "memory": "4GiB"}}
+    scenario = {
+        "simswarm": 1,
+        "cluster": {"managers": 1, "workers": 1, "nodes": nodes},
+        "stack": {"services": {"db": {"image": "db", "deploy": deploy | {"replicas": 2}}}},
+        "until": "5s",
+    }
+    command = ["explain", str(simswarm.run(scenario).save(folder=tmp_path)), "task", "db.2"]
+    assert run(command) == 0
+    lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+    assert "the task requests 0.5 CPUs, 3GiB" in lines
+    assert "m1 yes NO (1 CPU, 2GiB free) yes NO 0 0 0" in lines
+    assert "w1 yes NO (1.5 CPUs, 1GiB free) yes yes 0 1 1" in lines
+    assert run([*command, "--format", "json"]) == 0
+    decided = json.loads(capsys.readouterr().out)["decided"]
+    assert decided["requested"] == {"cpus": 0.5, "memory_bytes": 3 * 2**30}
+    assert decided["nodes"][1]["free"] == {"cpus": 1.5, "memory_bytes": 2**30}

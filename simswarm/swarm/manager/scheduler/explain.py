@@ -4,7 +4,7 @@ The decision is repeated on the store as it was just before. The tasks ahead of 
 first, then each node's filter results and rank are recorded. The scheduler is deterministic, so
 this is exactly what it saw.
 
-    filters   in order; a node counts for the first one that it fails
+    filters   all of them, although Swarm's message counts a node only for the first that it fails
     ranks     recent failures (if 5 or more), active tasks of the service, all active tasks;
               only `spread` ranks nodes and obeys placement preferences
 
@@ -34,6 +34,7 @@ from simswarm.swarm.manager.scheduler.tracker import (
 )
 from simswarm.swarm.model.constraints import get_label_value, parse_label_key
 from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.swarm.model.specs import Resources
 from simswarm.swarm.model.strategies import SPREAD, Strategy
 from simswarm.swarm.store import Store
 
@@ -53,6 +54,8 @@ class Candidate(NamedTuple):
     all_tasks: int
     """Number of all active tasks on the node."""
     chosen: bool
+    free: Resources
+    """The node's resources that no other task has reserved."""
 
     @property
     def fits(self) -> bool:
@@ -73,6 +76,8 @@ class Decision(NamedTuple):
     """The message in the task's status if no node is suitable."""
     preassigned: bool
     """True if the task was created for a specific node, so that only that node was checked."""
+    requested: Resources
+    """The task's reservations."""
     strategy: Strategy = SPREAD
 
     def describe(self) -> str:
@@ -201,7 +206,15 @@ class _DecisionRecorder:
             reason = failed.explain(1)
         preferences = tuple(filter(parse_label_key, self._preferences))
         names = tuple(filter.name for filter in applicable)
-        return Decision(names, preferences, tuple(candidates), reason, preassigned, self._strategy)
+        return Decision(
+            filters=names,
+            preferences=preferences,
+            candidates=tuple(candidates),
+            reason=reason,
+            preassigned=preassigned,
+            requested=task.spec.reservations,
+            strategy=self._strategy,
+        )
 
     def _build_candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
         failures = info.count_recent_failures(get_service_version_key(self._task), self._now)
@@ -216,6 +229,9 @@ class _DecisionRecorder:
             service_tasks=info.count_active_tasks(self._task.service_id),
             all_tasks=info.active,
             chosen=chosen,
+            free=Resources(
+                nano_cpus=info.nano_cpus, memory_bytes=info.memory_bytes, generic=info.generic
+            ),
         )
 
 
