@@ -6,6 +6,7 @@ Global flags may appear anywhere on the command line: `simswarm run x.yaml --for
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from pkgutil import resolve_name
@@ -247,7 +248,7 @@ def run(command_line: Sequence[str]) -> int:
     state.saves_to_stdout = any(
         word.endswith(("/dev/stdout", "/dev/fd/1")) for word in command_line
     )
-    if state.owns_process:
+    if state.owns_process and sys.stdout.isatty() and sys.stderr.isatty():
         _print_run_startup_notice(arguments)
     try:
         app(arguments, prog_name="simswarm")

@@ -154,12 +154,6 @@ def print_checks(run: Run) -> None:
             _print_verdict("fail", f"{invariant.name}: {violation}")
         if omitted := len(invariant.violations) - len(shown):
             print_text(f"        and {omitted} more; -v shows all")
-        if state.verbose and invariant.holds and not invariant.checked:
-            print_text(f"     -  {invariant.name}: nothing to check in this run")
-        elif state.verbose and invariant.holds:
-            _print_verdict(
-                "pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}"
-            )
     for line in describe_stopped_checkers((item.name, item.stopped) for item in run.invariants):
         _print_verdict("undecided", line)
 
@@ -186,28 +180,30 @@ def print_conclusion(run: Run) -> None:
 
 
 def _format_totals(run: Run) -> str:
-    """Return a summary such as `1 of 2 expectations failed; 56 of 56 invariants held`."""
-    used = [invariant for invariant in run.invariants if invariant.checked or not invariant.holds]
-    invariants = (
-        f"{sum(invariant.holds for invariant in used)} of {plural(len(used), 'invariant')} held"
-    )
-    if not run.invariants:
-        invariants = "no invariants were checked"
-    if unused := len(run.invariants) - len(used):
-        invariants += f" ({unused} more had nothing to check)"
+    """Return a summary such as `1 of 2 expectations failed; 1 invariant violated`."""
+    parts = [_summarize_expectations(run)]
+    if violated := sum(bool(invariant.violations) for invariant in run.invariants):
+        parts.append(f"{plural(violated, 'invariant')} violated")
+    if stopped := sum(bool(invariant.stopped) for invariant in run.invariants):
+        parts.append(f"{plural(stopped, 'invariant')} not checked to the end")
     if run.unmet_premises:
-        invariants += "; parts of the scenario didn't go as written"
+        parts.append("parts of the scenario didn't go as written")
+    return "; ".join(parts)
+
+
+def _summarize_expectations(run: Run) -> str:
     results = [outcome.verdict for outcome in run.expectations]
     expectations = plural(len(results), "expectation")
-    failed, undecided = results.count("fail"), results.count("undecided")
+    failed = results.count("fail")
+    undecided = results.count("undecided")
     if not results:
-        return f"no expectations were given; {invariants}"
+        return "no expectations were given"
     if failed:
         others = f", {undecided} undecided" if undecided else ""
-        return f"{failed} of {expectations} failed{others}; {invariants}"
+        return f"{failed} of {expectations} failed{others}"
     if undecided:
-        return f"{undecided} of {expectations} undecided; {invariants}"
-    return f"{len(results)} of {expectations} passed; {invariants}"
+        return f"{undecided} of {expectations} undecided"
+    return f"{len(results)} of {expectations} passed"
 
 
 def _print_verdict(verdict: str, text: str) -> None:

@@ -128,9 +128,11 @@ def test_events_of_a_fork_may_follow_each_other_and_lines_stay_those_of_the_file
     assert result["expectations"][0]["line"] == 6
 
 
-def test_verbose_reports_how_often_invariants_were_checked(cli):
+def test_verbose_lists_no_invariants_that_held(cli):
     _, out, _ = cli("run", "tiny.yaml", "-v")
-    assert "election safety: held, checked" in out
+    assert "PASS" in out
+    assert "election safety" not in out
+    assert "invariant" not in out
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     assert code == 0
     assert "PASS  comes up" in out
     assert "margin" in out
-    assert re.search(r"1 of 1 expectation passed; (\d+) of \1 invariants held", out)
+    assert "1 of 1 expectation passed    simulated" in out
     assert "swarm is up, leader m1" in out
     assert "tiny · 3 managers, 1 worker · network lan · seed 1" in out
     assert out.count("  note  ") == 1  # 'comes up' passed before the first fault
@@ -381,7 +381,7 @@ def test_the_demo_is_the_leader_crash(cli):
     code, out, _ = cli("demo")
     assert code == 0
     assert "leader-crash" in out
-    assert re.search(r"4 of 4 expectations passed; (\d+) of \1 invariants held", out)
+    assert "4 of 4 expectations passed    simulated" in out
     assert "try it    simswarm run leader-crash" in out
     assert "worker-crash" in cli("demo", "--list")[1]
 
@@ -580,7 +580,11 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
 
 @pytest.mark.slow
 def test_run_prints_its_first_line_before_it_imports_the_simulator(here):
-    command = [sys.executable, "-X", "importtime", "-m", "simswarm", "run", "tiny.yaml"]
+    program = (
+        "import runpy, sys; sys.stdout.isatty = sys.stderr.isatty = lambda: True; "
+        "runpy.run_module('simswarm', run_name='__main__')"
+    )
+    command = [sys.executable, "-X", "importtime", "-c", program, "run", "tiny.yaml"]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
     for package in ("pydantic", "simswarm.swarm.manager", "cryptography"):
         assert printed.index("reading tiny.yaml") < printed.index(package)
@@ -597,10 +601,13 @@ def test_a_large_run_reports_within_a_second_and_stays_the_same():
     assert runner.finish().digest == ScenarioRunner(scenario).run().digest
 
 
-def test_the_first_line_comes_wherever_the_file_is_named(cli, here, monkeypatch):
+def test_a_terminal_gets_the_first_line_wherever_the_file_is_named(cli, here, monkeypatch):
     monkeypatch.setattr(state, "owns_process", True)
     (here / "a.env").touch()
     words = ("-v", "run", "--until", "never", "--env-file", "a.env", "tiny.yaml")
+    assert "reading" not in cli(*words)[2]
+    for stream in (sys.stdout, sys.stderr):
+        monkeypatch.setattr(stream, "isatty", lambda: True)
     assert cli(*words)[2].startswith("reading tiny.yaml\n")
     assert "reading" not in cli(*words, "-q")[2]
 

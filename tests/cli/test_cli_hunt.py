@@ -119,14 +119,6 @@ def test_a_hunts_bundle_is_refused_where_a_swarm_is_needed(capsys, file):
         assert "hunt" in capsys.readouterr().err, words
 
 
-def test_an_invariant_that_was_never_checked_is_not_said_to_hold(capsys, file):
-    assert run(["run", file, "-v"]) == 0
-    out = capsys.readouterr().out
-    assert "-  a lease is exclusive: nothing to check in this run" in out
-    held = out.count(": held, checked")
-    assert f"{held} of {held} invariants held ({out.count(': nothing to check')} more" in out
-
-
 WITH_BUG = """simswarm: 1
 cluster: {managers: 3, workers: 0}
 events: [{at: 1s, crash: leader, for: 1s}]

@@ -20,11 +20,11 @@ OPEN = "{always: time > 1, during: 5s..9s}"
 @pytest.mark.parametrize(
     ("expectations", "totals"),
     [
-        ([], "PASS  no expectations were given; "),
-        ([HOLDS], "PASS  1 of 1 expectation passed; "),
-        ([HOLDS, FAILS], "FAIL  1 of 2 expectations failed; "),
-        ([FAILS, OPEN], "FAIL  1 of 2 expectations failed, 1 undecided; "),
-        ([HOLDS, OPEN], "UNDECIDED  1 of 2 expectations undecided; "),
+        ([], "PASS  no expectations were given    "),
+        ([HOLDS], "PASS  1 of 1 expectation passed    "),
+        ([HOLDS, FAILS], "FAIL  1 of 2 expectations failed    "),
+        ([FAILS, OPEN], "FAIL  1 of 2 expectations failed, 1 undecided    "),
+        ([HOLDS, OPEN], "UNDECIDED  1 of 2 expectations undecided    "),
     ],
 )
 def test_the_totals_say_what_decided_the_verdict(expectations, totals, monkeypatch):
@@ -32,6 +32,15 @@ def test_the_totals_say_what_decided_the_verdict(expectations, totals, monkeypat
     monkeypatch.setattr(show, "print_text", lambda text, style="": lines.append(text))
     show.print_verdicts(simswarm.run(f"{SMALL}expect: [{', '.join(expectations)}]"))
     assert lines[-1].startswith(f"  {totals}")
+
+
+def test_the_totals_count_only_violated_and_stopped_invariants(capsys):
+    run = simswarm.run(SMALL)
+    run.invariants[0].violations.append("two leaders")
+    run.invariants[1].stopped = run.invariants[2].stopped = "the checker crashed"
+    show.print_conclusion(run)
+    totals = "given; 1 invariant violated; 2 invariants not checked to the end    simulated"
+    assert totals in capsys.readouterr().out
 
 
 MANY_ASSUMPTIONS = [
@@ -91,7 +100,7 @@ def test_a_report_ends_with_the_assumptions_and_the_verdict(
     *assumptions, verdict = capsys.readouterr().out.rpartition("\n\n")[2].splitlines()
     assert assumptions[0].startswith(f"  {assumption}")
     assert all(line.startswith("  assumed") for line in assumptions)
-    assert verdict.startswith("  PASS  1 of 1 expectation passed; ")
+    assert verdict.startswith("  PASS  1 of 1 expectation passed    ")
 
 
 def test_too_few_eligible_nodes_for_the_replicas_get_a_hint():
