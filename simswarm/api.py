@@ -13,13 +13,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from simswarm.files.problems import attribute_errors_to_call
 from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import resolve_scenario
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.shipped import find_scenario
 from simswarm.scenario.text.files import is_text
 from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import ScenarioError
@@ -97,19 +95,6 @@ def run(
     if _is_file(source) and not set and until is None and strategy is None:
         finished_run.command = f"simswarm run {shlex.quote(str(source))} --seed {finished_run.seed}"
     return finished_run
-
-
-def resolve_scenario(
-    source: str | Path | Mapping[str, Any] | Scenario, set: Mapping[str, Any] | None
-) -> Scenario:
-    """Return the scenario for the `source` and `set` arguments of `run`, loading it if needed."""
-    if isinstance(source, Scenario):
-        if set:
-            raise ScenarioError("this scenario is already loaded; pass `set` to load_scenario")
-        return source
-    resolved = find_scenario(str(source)) if _is_file(source) else source
-    with attribute_errors_to_call("the argument 'set'"):
-        return load_scenario(resolved, set, runnable=True)
 
 
 def resolve_strategy(strategy: str | StrategyFunction) -> Strategy:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +14,7 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.latest import list_runs
-from simswarm.cli.state import warn
+from simswarm.cli.state import print_status, warn
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -25,6 +26,13 @@ BUNDLE = Annotated[
         metavar="BUNDLE", help="A run bundle (.swrun file), or 'last' for the most recent run."
     ),
 ]
+
+
+def is_bundle_argument(text: str) -> bool:
+    """Return True if the argument of `run` names a saved run, and not a scenario."""
+    from simswarm.runner.results.bundle import SUFFIX
+
+    return text == "last" or text.endswith(SUFFIX) or (os.path.isfile(text) and is_zipfile(text))
 
 
 def open_bundle(text: str) -> Bundle:
@@ -51,6 +59,22 @@ def _open_validated_bundle(path: Path) -> Bundle:
     if problem := bundle.integrity_problem:
         warn(f"warning: {path}: {problem}")
     return bundle
+
+
+def warn_if_not_repeatable(opened: Bundle) -> None:
+    """Warn if the bundle holds a live run, or was created by another model version."""
+    from simswarm.runner.results.result import MODEL_VERSION
+
+    recorded = opened.meta.get("model_version")
+    if recorded != MODEL_VERSION:
+        version = opened.meta.get("simswarm")
+        print_status(
+            f"the bundle was made by model version {recorded}, but this is model version "
+            f"{MODEL_VERSION}, so the run may differ; "
+            f"an exact replay needs simswarm {version} with model version {recorded}"
+        )
+    if "live" in opened.result:
+        warn("warning: a real run can't be repeated; this simulates its scenario")
 
 
 @contextmanager

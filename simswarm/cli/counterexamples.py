@@ -106,7 +106,8 @@ def save_counterexample(counterexample: Counterexample, path: Path) -> Path | No
 
 def rerun_counterexample(counterexample: Counterexample, path: Path | None) -> Run:
     """Run a counterexample, from its file if it was saved, so that line numbers match the file."""
-    from simswarm.api import resolve_scenario, run
+    from simswarm.api import run
+    from simswarm.scenario.loading.load import resolve_scenario
 
     scenario = resolve_scenario(path or counterexample.text, None)
     finished_run = run(scenario.with_strategy(counterexample.strategy))

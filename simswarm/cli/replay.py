@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import BUNDLE, open_bundle
+from simswarm.cli.bundles import BUNDLE, open_bundle, warn_if_not_repeatable
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
 from simswarm.cli.run import get_exit_code, parse_time_option, run_with_progress
-from simswarm.cli.state import print_detail, print_json, print_status, put, state, warn
+from simswarm.cli.state import print_detail, print_json, put, state, warn
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_function_differs
 
 if TYPE_CHECKING:
@@ -46,14 +46,12 @@ def replay(
     from simswarm.cli import show
 
     opened = open_bundle(bundle)
-    _warn_if_other_version(opened)
     if "live" in opened.result and verify:
         raise InvalidUsage(
             "a real run can't be repeated, so --verify can't check it; compare it with the "
             "simulation instead: simswarm validate SCENARIO --bundle BUNDLE"
         )
-    if "live" in opened.result:
-        warn("warning: a real run can't be repeated; this simulates its scenario")
+    warn_if_not_repeatable(opened)
     if to is not None:
         stop = parse_time_option(to, "--to")
         _print_swarm_state_at(load_bundle_scenario(opened, strategy), stop)
@@ -85,20 +83,6 @@ def _print_report(finished_run: Run) -> None:
     if state.format == "text":
         show.print_run_story(finished_run._story_lines())
         show.print_verdicts(finished_run)
-
-
-def _warn_if_other_version(opened: Bundle) -> None:
-    """Warn if the bundle was created by another model version, because the replay may differ."""
-    from simswarm.runner.results.result import MODEL_VERSION
-
-    recorded = opened.meta.get("model_version")
-    if recorded != MODEL_VERSION:
-        version = opened.meta.get("simswarm")
-        print_status(
-            f"the bundle was made by model version {recorded}, but this is model version "
-            f"{MODEL_VERSION}, so the run may differ; "
-            f"an exact replay needs simswarm {version} with model version {recorded}"
-        )
 
 
 def _note_if_past_end(opened: Bundle, to: int) -> None:

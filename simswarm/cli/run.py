@@ -5,12 +5,15 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
+from functools import partial
+from itertools import count
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
+from simswarm.cli.bundles import is_bundle_argument, open_bundle, warn_if_not_repeatable
 from simswarm.cli.exits import (
     NOT_DETERMINISTIC,
     VERDICTS,
@@ -40,6 +43,14 @@ if TYPE_CHECKING:
 
 FILE = Annotated[
     str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
+]
+SOURCE = Annotated[
+    str,
+    typer.Argument(
+        metavar="FILE",
+        help="A scenario file, the name of a built-in scenario, a run bundle (.swrun file), or "
+        "'last' for the most recent run.",
+    ),
 ]
 NO_OPTIONS: Mapping[str, object] = {}
 SET = Annotated[
@@ -102,7 +113,7 @@ WITH = Annotated[
 
 @handle_errors
 def run(
-    file: FILE,
+    file: SOURCE,
     seed: SEED = None,
     set: SET = None,
     env: ENV = None,
@@ -125,13 +136,10 @@ def run(
     Example:
         simswarm run leader-crash --seed 7 --set cluster.managers=5
         simswarm run leader-crash --fork-at 22s --with 'crash: m2'
+        simswarm run last --seed 2
     """
-    from simswarm.scenario.loading.load import load_scenario
-    from simswarm.scenario.shipped import find_scenario
-
-    changes = build_overrides(set, env, env_file)
-    scenario = load_scenario(find_scenario(file), changes, runnable=True)
-    scenario = apply_strategy_option(scenario, strategy)
+    source = _load_source(file, build_overrides(set, env, env_file), seed)
+    scenario = apply_strategy_option(source.scenario, strategy)
     meta: dict[str, Any] = {"settings": redact_secret_options(set, None)[0]}
     if fork_at is not None:
         from simswarm.runner.fork import fork_scenario
@@ -145,17 +153,24 @@ def run(
     end = None if until is None else parse_duration_option(until, "--until")
     _prepare_output(out, trace)
     options = {"--strategy": strategy, "--until": until, "--fork-at": fork_at, "--with": with_}
-    arguments = build_rerun_arguments(file, set, env, env_file, options)
+    arguments = build_rerun_arguments(source.argument, set, env, env_file, options)
+    save_and_report = partial(
+        save_and_report_run, arguments=arguments, out=out, meta=meta, trace=trace
+    )
+    was_interrupted = source.was_interrupted and until is None
     try:
-        finished_run = run_with_progress(scenario, seed, end, predict=predict, verify=verify)
+        finished_run = run_with_progress(
+            scenario, seed, end, predict=predict, was_interrupted=was_interrupted, verify=verify
+        )
         difference = _verify_in_second_process(finished_run) if verify else None
     except RunStoppedEarly as stopped:
-        save_and_report_run(stopped.run, arguments, out, meta, trace=trace)
+        save_and_report(stopped.run, keeps_bundles=source.is_bundle)
         raise
-    # `sweep` has neither --until nor --fork-at.
-    suggestion = None if until or fork_at else _suggest_sweep(finished_run, arguments)
-    save_and_report_run(
-        finished_run, arguments, out, meta, trace=trace, predict=predict, suggestion=suggestion
+    # `sweep` takes no bundle, and has neither --until nor --fork-at.
+    can_sweep = not (source.is_bundle or until or fork_at)
+    suggestion = _suggest_sweep(finished_run, arguments) if can_sweep else None
+    save_and_report(
+        finished_run, keeps_bundles=source.is_bundle, predict=predict, suggestion=suggestion
     )
     if difference is not None:
         print_detail(f"NOT DETERMINISTIC: step {difference.step}")
@@ -165,6 +180,35 @@ def run(
             print_detail("  a strategy must keep no state, and use only task.random for randomness")
         raise typer.Exit(NOT_DETERMINISTIC)
     raise typer.Exit(get_exit_code(finished_run))
+
+
+class _Source(NamedTuple):
+    """The scenario that the argument of `run` names."""
+
+    scenario: Scenario
+    argument: str
+    """The argument for later commands, in which `last` would name another run."""
+    is_bundle: bool = False
+    was_interrupted: bool = False
+    """True if the scenario ends where Ctrl-C ended the saved run."""
+
+
+def _load_source(file: str, changes: Mapping[str, Any], seed: int | None) -> _Source:
+    """Load a scenario file, or the scenario of a saved run."""
+    from simswarm.runner.rerun import load_saved_scenario
+    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.shipped import find_scenario
+
+    if not is_bundle_argument(file):
+        return _Source(load_scenario(find_scenario(file), changes, runnable=True), file)
+    bundle = open_bundle(file)
+    warn_if_not_repeatable(bundle)
+    return _Source(
+        load_saved_scenario(bundle.lock, changes, seed),
+        str(bundle.path),
+        is_bundle=True,
+        was_interrupted=bundle.result.get("interrupted") is True and "until" not in changes,
+    )
 
 
 def _suggest_sweep(finished_run: Run, arguments: Sequence[str]) -> str | None:
@@ -404,8 +448,25 @@ def _end_run_early(runner: ScenarioRunner) -> Run:
     return partial_run
 
 
+def _find_unused_bundle_path(finished_run: Run, folder: Path) -> Path:
+    """Return the default path of a run's bundle, with a number added if that file exists."""
+    from simswarm.runner.results.bundle import format_bundle_name
+
+    name = format_bundle_name(finished_run.scenario.name, finished_run.seed, finished_run.digest)
+    path = default = folder / name
+    numbers = count(2)
+    while path.exists():
+        path = default.with_stem(f"{default.stem}-{next(numbers)}")
+    return path
+
+
 def _save_bundle_and_trace(
-    finished_run: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]
+    finished_run: Run,
+    out: Path | None,
+    trace: Path | None,
+    meta: dict[str, Any],
+    *,
+    keeps_bundles: bool,
 ) -> bool:
     """Write the run's bundle and trace files. The first Ctrl-C is deferred until they are written.
 
@@ -418,7 +479,9 @@ def _save_bundle_and_trace(
     try:
         with show_spinner("saving the run"), defer_interrupts(lambda *_: None):
             with OptionalOutput("the run's bundle") as bundle:
-                path = finished_run.save(folder=out or DEFAULT_FOLDER, **meta)
+                folder = out or DEFAULT_FOLDER
+                unused = _find_unused_bundle_path(finished_run, folder) if keeps_bundles else None
+                path = finished_run.save(unused, folder=folder, **meta)
                 if out is not None:
                     remember_run(path)
             with OptionalOutput("the trace") as trace_file:
@@ -438,6 +501,7 @@ def save_and_report_run(
     meta: dict[str, Any],
     *,
     trace: Path | None = None,
+    keeps_bundles: bool = False,
     predict: bool = False,
     suggestion: str | None = None,
 ) -> None:
@@ -449,6 +513,7 @@ def save_and_report_run(
         out: The directory for the bundle, or None for the default directory.
         meta: Additional metadata for the bundle.
         trace: The file to write the trace to, if any.
+        keeps_bundles: Don't replace a bundle of the same name, which may be this run's source.
         predict: Pause before each key event of the story.
         suggestion: The line to show instead of the command that repeats the run.
 
@@ -459,7 +524,9 @@ def save_and_report_run(
     from simswarm.report.story import arrange_for_prediction, find_lines_to_predict
 
     finished_run.command = show.format_run_command(*arguments, "--seed", finished_run.seed)
-    is_complete = _save_bundle_and_trace(finished_run, out, trace, meta)
+    is_complete = _save_bundle_and_trace(
+        finished_run, out, trace, meta, keeps_bundles=keeps_bundles
+    )
     lines = finished_run._story_lines()
     if predict and not state.quiet:
         lines = arrange_for_prediction(lines, finished_run._records)

@@ -24,7 +24,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 from pydantic import ValidationError
 
@@ -51,13 +51,23 @@ from simswarm.runner.state.targets import Resolver, find_named_nodes, find_selec
 from simswarm.runner.verdict.premises import format_event_name
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.lint import format_unused_image_warnings
-from simswarm.scenario.loading.load import load_interactive_scenario, load_scenario
+from simswarm.scenario.loading.load import (
+    load_interactive_scenario,
+    load_scenario,
+    resolve_scenario,
+)
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.entropy import Entropy, parse_seed
-from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unsupported
+from simswarm.swarm.base.errors import (
+    FailedPrecondition,
+    InvalidSpec,
+    NotFound,
+    SimswarmError,
+    Unsupported,
+)
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, parse_duration_argument
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import Task
@@ -162,8 +172,7 @@ class Cluster:
         strategy: str | StrategyFunction = "spread",
         **cluster: Any,
     ) -> None:
-        self.seed = parse_seed(seed)
-        """The seed of all random choices."""
+        seed = parse_seed(seed)
         cluster["strategy"] = strategy
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         if cluster.get("names") is not None and (managers, workers) == (3, 3):
@@ -183,14 +192,58 @@ class Cluster:
         with attribute_errors_to_call("Cluster()"):
             scenario = load_interactive_scenario("simswarm: 1\nname: cluster\n", settings)
         _warn_of_misspelt_images(scenario)
-        self._runner = ScenarioRunner(scenario, seed=self.seed, shares_objects=self._shares_objects)
+        self._start(scenario, seed, Path(stack) if isinstance(stack, str | Path) else None)
+
+    @classmethod
+    def load(
+        cls,
+        source: str | Path | Mapping[str, Any] | Scenario,
+        seed: int | None = None,
+        set: Mapping[str, Any] | None = None,
+    ) -> Self:
+        """Return the swarm of a scenario at time 0. Its events and traffic happen as time advances.
+
+        Args:
+            source: The scenario, in any form that `simswarm.run` accepts.
+            seed: The random seed. Defaults to the scenario's seed.
+            set: Overrides of scenario settings, by path, such as `{"cluster.managers": 5}`.
+
+        Raises:
+            ScenarioError: The scenario or an override is invalid, or the scenario is a hunt.
+            InvalidSpec: The seed is not a non-negative integer.
+            NotConverged: With `begin: converged`, the stack didn't become ready in time.
+
+        Example:
+            >>> import simswarm
+            >>> swarm = simswarm.Cluster.load("leader-crash", seed=7)
+            >>> seconds = swarm.advance("5s")
+            >>> swarm.leader
+            'm1'
+            >>> swarm.finish().digest == simswarm.run("leader-crash", seed=7).digest
+            True
+        """
+        scenario = resolve_scenario(source, set)
+        swarm = cls.__new__(cls)
+        swarm._start(scenario, scenario.seed if seed is None else parse_seed(seed), None)
+        return swarm
+
+    def _start(self, scenario: Scenario, seed: int, stack_path: Path | None) -> None:
+        """Form the swarm, and stop at time 0."""
+        self.seed = seed
+        """The seed of all random choices."""
+        self._runner = ScenarioRunner(
+            scenario, seed=seed, views=True, shares_objects=self._shares_objects
+        )
         self._runner.form()
         if self._runner.begin_failure:
             raise NotConverged(self._runner.begin_failure)
-        self._stack_path = Path(stack) if isinstance(stack, str | Path) else None
+        self._stack_path = stack_path
         self._log = self._runner.state.event_log
+        self._first_action = len(self._runner.scenario.events)
+        """The index of the caller's first event. The verdict reports on the scenario's own."""
         self._reported_actions: set[int] = set()
         """The indexes of the failed events whose result the caller has received."""
+        self._finished_run: Run | None = None
         self._has_followed = False
         self._time: Instant = 0
         """The value of `now` in nanoseconds (I2)."""
@@ -274,11 +327,57 @@ class Cluster:
         self._raise_if_action_failed()
         return self.now
 
+    def finish(self) -> Run:
+        """Play the rest of the scenario, and return the run with its verdict.
+
+        The processes in `env` continue until the run ends, but don't prolong it. If time has
+        already advanced past the scenario's `until`, the run ends now. Afterwards, the swarm can
+        only be read.
+
+        Returns:
+            The finished run. Its scenario includes your actions and commands, so a saved run
+            replays without your code. A failed `docker` command doesn't change the verdict.
+
+        Raises:
+            Unsupported: `follow` has been called.
+            Exception: Any uncaught error of a process in `env`. Time stops at that moment.
+        """
+        self._env.require_outside_process("finish()", "call it after `advance`")
+        self._require_replayable()
+        if self._finished_run is None:
+            run = self._runner.finish_controlled_run(
+                self._advance_runner_to, self._reported_actions
+            )
+            origin = dataclasses.replace(
+                run.scenario.origin,
+                input_files=self._input_files,
+                file_warnings={**run.scenario.origin.file_warnings, **self._files.warnings},
+            )
+            run.scenario = run.scenario.with_origin(origin)
+            run._check_recorded_digest()
+            self._finished_run = run
+        return self._finished_run
+
+    def _advance_runner_to(self, end: Instant) -> None:
+        """Run the processes and the swarm until the runner's clock, which is ahead, is at `end`."""
+        while (remaining := end - self._runner.end) > 0:
+            to = self._time + remaining
+            # Each action puts the runner further ahead (I2), so stop whenever a process resumes.
+            if (due := self._env.peek()) < to / SECOND:
+                self._env.advance_to(round(due * SECOND))
+            else:
+                self._env.advance_to(to, inclusive=False)
+
+    def _require_unfinished(self) -> None:
+        if self._finished_run is not None:
+            raise FailedPrecondition("finish() has ended this run, so the swarm can only be read")
+
     def _raise_if_action_failed(self) -> None:
         """Raise `CommandFailed`, once, for an action whose command has failed since `act`."""
         for number, event, _, reason, _ in self._log.find_known_failures():
             states = {command.state for command in self._log.list_commands(number)}
-            if states == {"finished"} and number not in self._reported_actions:
+            is_unreported = number >= self._first_action and number not in self._reported_actions
+            if states == {"finished"} and is_unreported:
                 self._reported_actions.add(number)
                 hint = "if that is intended, pass may_fail=True"
                 raise CommandFailed(f"the earlier action '{event.verb}' failed: {reason} ({hint})")
@@ -289,6 +388,7 @@ class Cluster:
 
     def _advance_simulation_to(self, to: Instant) -> None:
         if to > self._time:
+            self._require_unfinished()
             self._runner.advance(self._runner.end + to - self._time)
             self._time = to
 
@@ -342,6 +442,7 @@ class Cluster:
         return StreamingCommand(self._runner.world, node, parsed.command)
 
     def _send_command_line(self, line: str, stdin: str | bytes) -> Poll:
+        self._require_unfinished()
         action = parse_docker_action(line.strip(), stdin, self._runner.scenario, self._files)
         ended: list[Done] = []
         event = Event.model_construct(id=None, docker=action)
@@ -506,6 +607,7 @@ class Cluster:
         self._inject_action(action)
 
     def _inject_action(self, action: Mapping[str, Any]) -> int:
+        self._require_unfinished()
         for trigger in TRIGGERS:
             if trigger in action:
                 raise InvalidSpec(
@@ -521,6 +623,10 @@ class Cluster:
             if hint := first.get("ctx", {}).get("hint"):
                 message += f" ({hint})"
             raise InvalidSpec(message) from None
+        scenario = self._runner.scenario
+        # A replay would start the applications for this event, and so be another run.
+        if event.request is not None and not (scenario.cluster.requests or scenario.traffic):
+            raise InvalidSpec("a request needs `traffic`, or the cluster setting `requests: on`")
         self._validate_target_names(event)
         return self._runner.inject(event)
 
@@ -586,15 +692,18 @@ class Cluster:
         Raises:
             Unsupported: `follow` has been called.
         """
-        if self._has_followed:
-            hint = "call docker('service logs …') repeatedly instead"
-            raise Unsupported("a scenario can't replay the streaming command of follow()", hint)
+        self._require_replayable()
         stack = self._stack_path and os.path.relpath(self._stack_path, beside or Path())
         keys = {"name": name, "title": title, "stack": stack, "expect": expect}
         overrides = {key: value for key, value in keys.items() if value}
         comments = (f"# warning: {warning!r}\n" for warning in self.file_warnings)
         # Without a digest, the file remains a valid test when the stack or the model changes.
         return "".join(comments) + self._runner.recording(overrides, has_digest=False)
+
+    def _require_replayable(self) -> None:
+        if self._has_followed:
+            hint = "call docker('service logs …') repeatedly instead"
+            raise Unsupported("a scenario can't replay the streaming command of follow()", hint)
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the YAML source of the scenario to save when a test fails.

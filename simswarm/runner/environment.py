@@ -143,14 +143,16 @@ class SwarmEnvironment(Environment):
         finally:
             self._is_in_event = False
 
-    def advance_to(self, to: Instant) -> None:
+    def advance_to(self, to: Instant, *, inclusive: bool = True) -> None:
         """Advance the SimPy processes and the swarm to the given time, for `Cluster.advance`.
 
         Args:
             to: The time, in nanoseconds.
+            inclusive: False to leave the processes waiting that resume at exactly that time.
         """
+        last = to if inclusive else to - 1
         # an exception in `run` leaves its stop event in the queue
-        while self.peek() <= to / SECOND:
+        while self.peek() <= last / SECOND:
             with suppress(StopSimulation):
                 self.step()
         self._advance_clock_to(to)

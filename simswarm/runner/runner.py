@@ -22,7 +22,7 @@ Scenarios are loaded in `scenario/loading/`. Runs are saved in `results/`, and d
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Any, Self
 
@@ -442,10 +442,13 @@ class ScenarioRunner:
         Raises:
             ScenarioError: the swarm refused the scenario's own stack.
         """
+        # Stop at each summary, so that its time doesn't depend on the caller's steps.
+        while self._next_view is not None and self._next_view <= to:
+            self._run_world_until(self._next_view + 1)
+            self.end = self._next_view
+            self._save_summary()
         self._run_world_until(to + 1)
         self.end = to
-        if self._next_view is not None and to >= self._next_view:
-            self._save_summary()
 
     def _run_world_until(self, time: Instant) -> None:
         self._share_objects_if_large()
@@ -501,8 +504,14 @@ class ScenarioRunner:
         self.advance(self.end + time)
         self.simulation.view.now = self.end
 
-    def play_to_end(self, progress: Progress | None = None) -> None:
-        """Run the scenario to its end, without waiting for in-flight requests."""
+    def play_to_end(
+        self, progress: Progress | None = None, advance: Callable[[Instant], None] | None = None
+    ) -> None:
+        """Run the scenario to its end, without waiting for in-flight requests.
+
+        A caller that acts on the swarm in the meantime passes its own form of `advance`.
+        """
+        advance = advance or self.advance
         while not self._should_end(known := self.known_end):
             if self.until is None and self.end >= PATIENCE:  # A distant deadline may be met early.
                 hint = "shorten the times of its events and expectations, or set `until`"
@@ -512,7 +521,7 @@ class ScenarioRunner:
             stop = min(known, next_slice) if self.end < known else next_slice
             if progress is not None:
                 progress(self.end, max(stop, known))
-            self.advance(stop)
+            advance(stop)
 
     @property
     def _is_large_swarm(self) -> bool:
@@ -626,7 +635,6 @@ class ScenarioRunner:
             self.expectations,
             self.world.checkpoints,
             self.views,
-            self.simulation.actions.resolved,
             remarks=remarks,
             failed_events=frozenset(
                 failure.number for failure in self.simulation.find_failed_events(self._timeline_end)
@@ -763,17 +771,45 @@ class ScenarioRunner:
     ) -> str:
         """Return the run so far, with its injected events, as the text of a scenario file.
 
-        Events that have not taken effect yet are marked `may_fail`, so that the replay can pass.
+        Until the run has ended, events that have not taken effect yet are marked `may_fail`, so
+        that the replay can pass. Afterwards, the replay has the run's verdict.
 
         Args:
             overrides: Top-level keys to add or replace, in scenario syntax.
             has_digest: True to let a replay with another digest fail (`x-digest`).
         """
+        has_ended = self._timeline_end is not None
+        end = self.end if self._timeline_end is None else self._timeline_end
         tolerated = {
             failure.number: failure.event.model_copy(update={"may_fail": True})
-            for failure in self.simulation.find_failed_events(self.end)
+            for failure in self.simulation.find_failed_events(end)
+            if failure.event.may_fail or not has_ended
         }
-        return self.recorder.format_recording(self.end, tolerated, overrides, has_digest=has_digest)
+        return self.recorder.format_recording(end, tolerated, overrides, has_digest=has_digest)
+
+    def finish_controlled_run(
+        self, advance: Callable[[Instant], None], optional_events: Container[int]
+    ) -> Run:
+        """Play the rest of a run that the caller has stepped through, and return the result.
+
+        The result's scenario includes the injected events, so that it replays the run.
+
+        Args:
+            advance: Advances the run to a time, and may inject events on the way. These don't
+                prolong the run, because they may never stop coming.
+            optional_events: The indexes of the injected events whose failure the caller handles.
+        """
+        self.simulation.timeline.are_injections_endless = True
+        may_be_past_end = self.end > self.known_end
+        self.play_to_end(advance=advance)
+        has_injections = self.recorder.event_count > len(self.scenario.events)
+        if has_injections or may_be_past_end:
+            self.until = self.end
+        self.play()
+        if has_injections:
+            self.simulation.optional_events = optional_events
+            self.scenario = self.recorder.append_injected_events(self.recording(has_digest=False))
+        return self.finish()
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 

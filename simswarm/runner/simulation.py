@@ -17,7 +17,7 @@ The length of the run is determined in `runner.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Protocol
 
 from simswarm.check.gossip import GossipMonitor
@@ -84,6 +84,9 @@ class Observer(Protocol):
 
 class Simulation:
     """Drives a scenario's events, traffic and checks on a simulated or real cluster."""
+
+    optional_events: Container[int] = ()
+    """The indexes of the injected events that count as if they had `may_fail`."""
 
     def __init__(
         self,
@@ -221,6 +224,10 @@ class Simulation:
         If the run ends at the time `end`, a fault that begins only then has no effect either.
         """
         failures = [*self.view.event_log.find_failures(end), *self.timeline.find_unfired_events()]
+        for index, failure in enumerate(failures):
+            if failure.number in self.optional_events:
+                optional = failure.event.model_copy(update={"may_fail": True})
+                failures[index] = failure._replace(event=optional)
         return sorted(failures, key=lambda failure: failure.number)
 
     def describe_stale_routes(self) -> str:

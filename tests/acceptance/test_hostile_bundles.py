@@ -26,6 +26,7 @@ until: 4s
 stack: {services: {web: {image: "n:1", deploy: {replicas: 2}}}}
 """
 COMMANDS = (
+    "run --set until=2s",
     "replay",
     "replay --to 2s",
     "trace",
@@ -146,7 +147,7 @@ def test_a_duplicate_part_is_refused(good, tmp_path, capsys):
 )
 def test_a_locked_scenario_reads_no_other_file(codes, lock, capsys):
     ends = codes(**{"scenario.lock.yaml": lock})
-    assert ends["replay"] == ends["replay --to 2s"] == 2
+    assert ends["replay"] == ends["replay --to 2s"] == ends["run --set until=2s"] == 2
 
 
 @pytest.mark.slow

@@ -7,9 +7,9 @@ import json
 import pytest
 
 import simswarm
-from simswarm.api import resolve_scenario
 from simswarm.report.request import explain_request
 from simswarm.report.story import Story
+from simswarm.scenario.loading.load import resolve_scenario
 from tests.report.test_recovery_story import FLOW, record
 
 SWARM_UP = record(0, "swarm.up", leader="m1", term=1)

@@ -7,8 +7,7 @@ import numpy as np
 import pytest
 
 import simswarm
-from simswarm.api import resolve_scenario
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_scenario, resolve_scenario
 from simswarm.swarm.base.errors import ScenarioError
 
 

@@ -15,7 +15,7 @@ from simswarm.analysis.sweep.job import run_job
 from simswarm.analysis.sweep.strategies import find_strategy_path
 from simswarm.analysis.sweep.sweep import Plan, Sweep, plan
 from simswarm.analysis.sweep.table import Table
-from simswarm.api import resolve_scenario, resolve_strategy
+from simswarm.api import resolve_strategy
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
 from simswarm.runner.executor import Workers, connect_to_dask, create_process_pool, get_job_result
@@ -25,7 +25,7 @@ from simswarm.runner.runner import require_supported_scenario
 from simswarm.runner.user_function import PackedFunction, pack_function
 from simswarm.scenario.grammar import quantities
 from simswarm.scenario.grammar.quantities import MAX_RUNS
-from simswarm.scenario.loading.load import load_locked_with_overrides
+from simswarm.scenario.loading.load import load_locked_with_overrides, resolve_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError

@@ -105,6 +105,18 @@ class EventRecorder:
         kept = {"env": variables, "cluster": self._scenario.cluster}
         return exclude_unused_variables(recorded.model_copy(update=kept), unused)
 
+    def append_injected_events(self, recording: str) -> Scenario:
+        """Return the original scenario, with its source locations, and a recording's new events."""
+        recorded = load_locked(recording)
+        events = self._scenario.events
+        changes = {
+            "events": (*events, *recorded.events[len(events) :]),
+            "env": recorded.env,
+            "x_inference_limit": recorded.x_inference_limit,
+            "x_digest": None,
+        }
+        return self.base_scenario.model_copy(update=changes)
+
     def reload_action(self, action: ActionT) -> ActionT:
         """Return a docker command or a deployment as a replay of the recording would load it.
 

@@ -47,6 +47,8 @@ class _PlannedEvent:
 
     number: int
     event: Event
+    is_endless: bool
+    """True if the event, or others like it, may go on forever, and so must not prolong the run."""
     fired: int = 0
     undos: list[tuple[str | None, UndoAction]] = field(default_factory=list)
     """The occurrences that are still active: the id of each, and how to undo it."""
@@ -68,8 +70,13 @@ class Timeline:
         """Plan the events. `window` is the period in which the nemesis injects faults, if any."""
         self.lateness: Callable[[], Duration] = int
         """Returns how much later than `now` an action really happens; 0 in a simulation."""
+        self.are_injections_endless = False
+        """True if the events that are injected from now on may never stop coming."""
         self._window = window
-        self._plan = {number: _PlannedEvent(number, event) for number, event in enumerate(events)}
+        self._plan = {
+            number: _PlannedEvent(number, event, event.is_endless)
+            for number, event in enumerate(events)
+        }
         self._by_id = {
             planned.event.id: planned
             for planned in self._plan.values()
@@ -106,7 +113,8 @@ class Timeline:
         """Add events with `at` or `every` under the next indexes, and fire those that are due."""
         for number, event in events.items():
             assert isinstance(event.trigger, At | Every)
-            self._plan[number] = _PlannedEvent(number, event)
+            is_endless = event.is_endless or self.are_injections_endless
+            self._plan[number] = _PlannedEvent(number, event, is_endless)
             self._schedule_first_firing(self._plan[number], event.trigger)
         try:
             self.run_due(now)
@@ -156,7 +164,7 @@ class Timeline:
                 self._toggle_nemesis(now)
                 continue
             planned = self._plan[number]
-            if not planned.event.is_endless:
+            if not planned.is_endless:
                 self._last = now
             if kind == FIRE:
                 self._fire_event(planned, now)
@@ -209,7 +217,7 @@ class Timeline:
         for planned in self._plan.values():
             trigger, undo = planned.event.trigger, planned.event.undo_after or 0
             pending = [at for at, _ in queue.get(planned.number, ())]
-            if pending and not planned.event.is_endless:
+            if pending and not planned.is_endless:
                 is_over = planned.fired and not isinstance(trigger, Every)
                 ends.append(max(pending) + (0 if is_over else undo))
             elif isinstance(trigger, AfterEvent) and not planned.fired:

@@ -2,7 +2,7 @@
 
 A bundle contains nothing executable:
 
-    scenario.lock.yaml   the scenario with every default, stack and random choice written out
+    scenario.lock.yaml   the scenario with its seed, and every default and stack written out
     trace.ndjson.gz      the trace, one JSON object a line
     views/               summaries of state every so often, for seeking
     result.json          the result

@@ -25,6 +25,7 @@ from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import (
     Problem,
     ScenarioErrors,
+    attribute_errors_to_call,
     merge_repeated_warnings,
     sort_problems,
 )
@@ -73,7 +74,7 @@ from simswarm.scenario.text.files import (
     is_text,
     read_text,
 )
-from simswarm.scenario.text.setting_files import resolve_file_names
+from simswarm.scenario.text.setting_files import list_possible_file_names, resolve_file_names
 from simswarm.scenario.text.settings import (
     FlagValue,
     SettingPathError,
@@ -83,6 +84,7 @@ from simswarm.scenario.text.settings import (
 )
 from simswarm.scenario.text.translate import Translator, list_valid_keys
 from simswarm.scenario.unset_variables import FillVariables
+from simswarm.swarm.base.errors import ScenarioError
 
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
@@ -157,6 +159,20 @@ def load_scenario(
     return require_valid(*read_scenario(source, set or {}), runnable=runnable).scenario
 
 
+def resolve_scenario(
+    source: str | FilePath | Mapping[str, Any] | Scenario, set: Settings | None
+) -> Scenario:
+    """Return the scenario for the arguments `source` and `set` of `simswarm.run`."""
+    if isinstance(source, Scenario):
+        if set:
+            raise ScenarioError("this scenario is already loaded; pass `set` to load_scenario")
+        return source
+    if not isinstance(source, Mapping) and not is_text(source):
+        source = find_scenario(str(source))
+    with attribute_errors_to_call("the argument 'set'"):
+        return load_scenario(source, set, runnable=True)
+
+
 def load_interactive_scenario(source: str | FilePath, settings: Settings) -> Scenario:
     """Load a scenario to which events will be added while it runs.
 
@@ -188,6 +204,18 @@ def load_locked_with_overrides(text: str, settings: Settings, folder: FilePath) 
         ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
     """
     return require_valid(*_Loader(read_document(text), NamedFiles(folder)).run(settings)).scenario
+
+
+def load_untrusted_with_overrides(text: str, settings: Settings) -> Scenario:
+    """Load someone else's locked scenario with settings, and read only the files that these name.
+
+    Otherwise, a path such as `${TAG:+/etc/shadow}` could be self-contained until `TAG` is set.
+
+    Raises:
+        ScenarioErrors: The scenario is invalid, or uses an unsupported feature.
+    """
+    named = NamedFiles(FilePath(), allowed_names=list_possible_file_names(dict(settings)))
+    return require_valid(*_Loader(Document(text, LOCKED), named).run(settings)).scenario
 
 
 def require_valid(

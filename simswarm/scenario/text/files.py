@@ -13,7 +13,7 @@ import errno
 import json
 import os
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Any, Literal
 
@@ -54,10 +54,7 @@ def _explain_unreadable_scenario(file: str, reason: str) -> Problem:
     """Return the error for a scenario that can't be read, with a hint at what was meant."""
     if file == "last" or file.endswith(".swrun"):
         reason = f"expected a scenario, but {file} names a run bundle"
-        hint = (
-            f"`simswarm replay {shlex.quote(file)}` repeats the run; to change or fork the run, "
-            "pass its scenario file, or scenario.lock.yaml from the bundle, which is a ZIP archive"
-        )
+        hint = f"pass a scenario file here; `simswarm run {shlex.quote(file)}` accepts a saved run"
     else:
         hint = _suggest_shipped_scenario(file)
     return Problem("E002", reason, file, 1, 1, hint)
@@ -170,6 +167,8 @@ class NamedFiles:
         scenario: FilePath | None = None,
         confinement: Confinement | None = None,
         search_paths: SearchPaths | None = None,
+        *,
+        allowed_names: Collection[str] | None = None,
     ) -> None:
         """Create a reader for one scenario.
 
@@ -178,7 +177,10 @@ class NamedFiles:
             scenario: The scenario's own file, if it has one.
             confinement: The files that an untrusted scenario may read, or None if it is trusted.
             search_paths: The stack files whose references are not relative to their own directory.
+            allowed_names: The only files that the scenario itself may name, or None for any file.
+                A stack file among them may refer to further files.
         """
+        self._allowed_names = allowed_names
         self.folder, self._scenario = folder, scenario
         self._confinement, self.search_paths = confinement, search_paths or {}
         self.masked: dict[str, str] = {}
@@ -230,7 +232,8 @@ class NamedFiles:
             OSError: The file can't be read.
         """
         self.names.append(name)
-        if self.folder is None:
+        is_allowed = self._allowed_names is None or base is not None or name in self._allowed_names
+        if self.folder is None or not is_allowed:
             raise PermissionError(errno.EPERM, "this scenario must be self-contained")
         path = (base or self.folder) / self._restore_masked_values(name)
         try:

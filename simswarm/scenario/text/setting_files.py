@@ -15,6 +15,7 @@ _FILE_KEYS = re.compile(
 )
 """Matches the keys, joined by slashes, at which a string is the name of a file."""
 _COMMAND_KEYS = re.compile(r"events/[^/]+/docker(/command)?")
+_WORD_SEPARATORS = re.compile(r"""[\s=,'"]+""")
 
 
 def resolve_file_names(path: str, value: Any, origin: Path, folder: Path) -> Any:
@@ -35,6 +36,18 @@ def resolve_file_names(path: str, value: Any, origin: Path, folder: Path) -> Any
     return _resolve("/".join(split_path(path)), value, origin.absolute(), folder)
 
 
+def list_possible_file_names(value: Any) -> list[str]:
+    """Return the strings in a setting's value, and their words, any of which may name a file."""
+    match value:
+        case dict():
+            return list_possible_file_names(list(value.values()))
+        case list():
+            return [name for item in value for name in list_possible_file_names(item)]
+        case str():
+            return [value, *_WORD_SEPARATORS.split(value)]
+    return []
+
+
 def _resolve(keys: str, value: Any, origin: Path, folder: Path) -> Any:
     match value:
         case dict():
@@ -50,7 +63,7 @@ def _resolve(keys: str, value: Any, origin: Path, folder: Path) -> Any:
 
 def _refuse_ambiguous_files(command: str, origin: Path, folder: Path) -> None:
     # A command isn't rewritten, because its text appears in the story and in the digest.
-    for word in re.split(r"""[\s=,'"]+""", command):
+    for word in _WORD_SEPARATORS.split(command):
         meant, read = origin / word, folder / word
         if isfile(meant) and isfile(read) and not meant.samefile(read):
             raise SettingPathError(f"'{word}' may be {meant} or {read}", "use an absolute path")
