@@ -13,25 +13,60 @@
 # %% [markdown]
 # # An autoscaler
 #
-# **Question: if the load triples, how long is a service overloaded before an autoscaler catches up?**
+# **Question: if the load triples, how many requests are slow before an autoscaler catches up?**
 #
 # Swarm has no built-in autoscaler, so operators write their own: a loop that reads the load and calls `docker service scale`.
-# Here, that loop is a [SimPy](https://simpy.readthedocs.io) process in `swarm.env`. It waits with `yield env.timeout(SECONDS)`,
-# and runs a command with `yield env.docker(…)`. The load is just a function of time; no requests are simulated.
+# In this scenario, a replica serves one request at a time, in 200 ms. Further requests wait in its queue.
 
 # %%
+import random
 from math import ceil
 
 import matplotlib.pyplot as plt
-import numpy as np
+import pandas as pd
 
 import simswarm
 
-CAPACITY = 100  # requests per second that one replica serves
+SCENARIO = """
+simswarm: 1
+name: autoscaler
+cluster: {managers: 3, workers: 2, requests: on}
+stack:
+  services:
+    web:
+      image: nginx
+      ports: ["80:80"]
+      deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}
+applications: {web: {takes: 200ms, capacity: 1}}
+begin: converged
+until: 100s
+"""
+
+# %% [markdown]
+# The clients and the autoscaler are [SimPy](https://simpy.readthedocs.io) processes in `swarm.env`. A process waits with
+# `yield env.timeout(SECONDS)`, and runs a command with `yield env.docker(…)`. The clients send 4 requests per second at random
+# times, and 12 per second from 30 s on.
 
 
-def load(seconds):
-    return 600 if 31 <= seconds < 100 else 200
+# %%
+def clients(swarm):
+    env = swarm.env
+    rng = random.Random(1)
+    while True:
+        yield env.timeout(rng.expovariate(4 if env.now < 30 else 12))
+        swarm.act(request={"node": "w1", "port": 80})
+
+
+# %% [markdown]
+# The autoscaler doesn't know that schedule. It counts the requests that have recently ended, as it would in a proxy's access log,
+# and adds replicas until each gets at most 3 requests per second.
+
+
+# %%
+def count_wanted_replicas(swarm):
+    responses = swarm.trace.records("traffic.response")
+    rate = sum(response.t > swarm.now - 5 for response in responses) / 5
+    return ceil(rate / 3)
 
 
 def scale(env, replicas):
@@ -44,11 +79,11 @@ def scale(env, replicas):
 
 
 def autoscaler(swarm, period, spare, timeout):
-    """Poll the load every `period` seconds. Retry a command that fails or exceeds `timeout`."""
+    """Check the load every `period` seconds. Retry a command that fails or exceeds `timeout`."""
     env = swarm.env
     while True:
-        wanted = ceil(load(env.now) / CAPACITY) + spare
-        if wanted != swarm.services["web"]["replicas"]:
+        wanted = count_wanted_replicas(swarm) + spare
+        if wanted > swarm.services["web"]["replicas"]:
             scaled = env.process(scale(env, wanted))
             yield scaled | env.timeout(timeout)
             if scaled.is_alive or not scaled.value:
@@ -58,46 +93,34 @@ def autoscaler(swarm, period, spare, timeout):
 
 
 # %% [markdown]
-# A second process samples the load and the capacity twice per second. A third process optionally crashes the leader.
+# `Cluster.load` returns the scenario's swarm at time 0, and `finish` plays the scenario to its end.
 
 
 # %%
-def meter(swarm, readings):
-    while True:
-        readings.append((swarm.now, load(swarm.now), CAPACITY * swarm.services["web"]["running"]))
-        yield swarm.env.timeout(0.5)
-
-
-def crash_leader(swarm, at):
-    yield swarm.env.timeout(at - swarm.now)
-    swarm.crash("leader")
-
-
 def simulate(period=15, spare=0, timeout=60, crash_at=None):
-    """Simulate 130 s. Return the swarm, and arrays of the times, load and capacity."""
-    swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
-    swarm.docker("service create --name web --replicas 2 --constraint node.role==worker nginx")
-    swarm.advance(until="15s")
-    readings = []
+    events = [] if crash_at is None else [{"at": f"{crash_at}s", "crash": "leader"}]
+    swarm = simswarm.Cluster.load(SCENARIO, seed=1, set={"events": events})
+    swarm.env.process(clients(swarm))
     swarm.env.process(autoscaler(swarm, period, spare, timeout))
-    swarm.env.process(meter(swarm, readings))
-    if crash_at is not None:
-        swarm.env.process(crash_leader(swarm, crash_at))
-    swarm.advance(until="130s")
-    return swarm, np.array(readings).T
+    return swarm.finish()
 
 
-def measure_overload(readings):
-    """Return the number of seconds during which the load exceeded the capacity."""
-    _, demand, capacity = readings
-    return 0.5 * np.count_nonzero(demand > capacity)
+def list_requests(run):
+    records = run.trace.records("traffic.response")
+    return pd.DataFrame({"t": record.t, **dict(record.fields)} for record in records)
+
+
+def count_slow_requests(run):
+    """Return the number of requests that failed, or took longer than 0.9 s."""
+    requests = list_requests(run)
+    return int((requests.error.notna() | (requests.duration > 0.9)).sum())
 
 
 # %% [markdown]
 # ## Predict
 #
-# The autoscaler polls the load every 15 s, and the load rises just after a poll. For how many seconds will the service be
-# overloaded? For how many if the leader crashes at 44 s? Replace each `None` with your prediction.
+# The autoscaler checks the load every 15 s, and the load rises just after a check. How many of about 930 requests will be slow?
+# How many if the leader crashes at 44 s? Replace each `None` with your prediction.
 
 # %%
 prediction = {"no faults": None, "leader crashes": None}
@@ -106,45 +129,47 @@ prediction = {"no faults": None, "leader crashes": None}
 # ## Run with and without a crash
 
 # %%
-_, baseline = simulate()
-swarm, crashed = simulate(crash_at=44)
-print(f"overloaded without faults: {measure_overload(baseline)} s")
-print(f"overloaded if the leader crashes: {measure_overload(crashed)} s")
-print("Your prediction:", prediction)
+baseline = simulate()
+crashed = simulate(crash_at=44)
 
 figure, axes = plt.subplots(figsize=(8, 3), layout="constrained")
-axes.fill_between(baseline[0], baseline[1], step="post", color="0.85", label="load")
-axes.step(baseline[0], baseline[2], where="post", label="capacity")
-axes.step(crashed[0], crashed[2], "--", where="post", label="capacity if the leader crashes")
-axes.set(xlabel="seconds", ylabel="requests per second", ylim=(0, 700))
-figure.legend(loc="outside lower left", ncols=3, frameon=False)
+for label, run in {"no faults": baseline, "leader crashes": crashed}.items():
+    print(f"slow requests, {label}: {count_slow_requests(run)}")
+    requests = list_requests(run)
+    axes.plot(requests.groupby(requests.t // 2 * 2).duration.mean(), label=label)
+print("Your prediction:", prediction)
+axes.set(xlabel="time (s)", ylabel="mean response time (s)", ylim=(0, None))
+figure.legend(loc="outside lower left", ncols=2, frameon=False)
 plt.show()
 
 # %% [markdown]
-# Without faults, the polling period accounts for most of the overload. But the autoscaler also depends on the control plane.
-# After the crash, a manager forwards the command to the crashed leader, and the command times out only after 20 s. The retry
-# succeeds.
+# Without faults, the queues grow until the next check. But the autoscaler also depends on the control plane. After the crash, a
+# manager forwards the command to the crashed leader, and the command times out only after 20 s. The retry succeeds.
 
 # %%
-swarm.view(at="45s")
+for call in crashed.trace.records("call"):
+    if call.t > 0:
+        print(f"{call.t:.0f} s: {call.get('error') or 'scaled'}")
 
 # %% [markdown]
 # ## Exercises
 #
-# 1. Reduce the overload to less than 8 s: change `PERIOD`.
-# 2. Avoid any overload with a period of 15 s: change `SPARE`, the number of spare replicas. What does that cost?
-# 3. Make the leader's crash add less than 20 s of overload: change `TIMEOUT`. Why can't a timeout reduce that to zero?
+# 1. Halve the number of slow requests: change `PERIOD`.
+# 2. Have fewer than 30 slow requests with a period of 15 s: change `SPARE`, the number of spare replicas. What does that cost?
+# 3. Have a tenth fewer slow requests if the leader crashes: change `TIMEOUT`. Why can't a timeout hide the crash completely?
 
 # %%
 PERIOD, SPARE, TIMEOUT = 15, 0, 60
 
 
 def check_exercises(period, spare, timeout):
-    after_crash = measure_overload(simulate(crash_at=44, timeout=timeout)[1])
+    with_period = count_slow_requests(simulate(period=period))
+    with_spare = count_slow_requests(simulate(spare=spare))
+    with_timeout = count_slow_requests(simulate(crash_at=44, timeout=timeout))
     return {
-        "exercise 1": bool(measure_overload(simulate(period=period)[1]) < 8),
-        "exercise 2": bool(measure_overload(simulate(spare=spare)[1]) == 0),
-        "exercise 3": bool(after_crash < measure_overload(baseline) + 20),
+        "exercise 1": with_period <= count_slow_requests(baseline) / 2,
+        "exercise 2": with_spare < 30,
+        "exercise 3": with_timeout <= count_slow_requests(crashed) * 0.9,
     }
 
 
@@ -155,5 +180,5 @@ attempt
 # ## Solutions
 
 # %% jupyter={"source_hidden": true} tags=["hide-cell"]
-solved = check_exercises(period=2, spare=4, timeout=1)
+solved = check_exercises(period=2, spare=3, timeout=1)
 solved

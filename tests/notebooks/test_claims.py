@@ -139,12 +139,13 @@ def test_a_promise_that_one_run_keeps_is_broken_by_other_seeds():
 
 def test_a_leader_crash_delays_the_autoscaler_by_a_command_timeout():
     lesson = Notebook("05").run()
-    baseline = lesson.measure_overload(lesson.baseline)
-    assert 14 <= baseline < 2 * 14
-    (failed,) = [call for call in lesson.swarm.trace.records("call") if call.get("error")]
+    requests = lesson.list_requests(lesson.baseline)
+    assert 900 < len(requests) < 1000
+    assert requests[requests.t > 90].duration.max() < 0.9
+    (failed,) = [call for call in lesson.crashed.trace.records("call") if call.get("error")]
     assert round(failed.get("duration")) == 20
-    assert lesson.measure_overload(lesson.crashed) >= baseline + 20
-    assert lesson.swarm.services["web"]["running"] == 2
+    slow = lesson.count_slow_requests(lesson.baseline)
+    assert 50 < slow < lesson.count_slow_requests(lesson.crashed) / 1.5
     assert not any(lesson.attempt.values())
     assert all(lesson.solved.values())
 
