@@ -204,7 +204,7 @@ def _load_source(file: str, changes: Mapping[str, Any], seed: int | None) -> _So
     bundle = open_bundle(file)
     warn_if_not_repeatable(bundle)
     return _Source(
-        load_saved_scenario(bundle.lock, changes, seed),
+        load_saved_scenario(bundle, changes, seed),
         str(bundle.path),
         is_bundle=True,
         was_interrupted=bundle.result.get("interrupted") is True and "until" not in changes,

@@ -1,30 +1,39 @@
 """Loads the locked scenario of a saved run, in order to run it with another seed or other settings.
 
-A locked scenario lists the faults that its nemesis drew. They depend on the seed and on the
-cluster, so they are drawn again, as in a run of the original file.
+A locked scenario names the nodes that its random targets drew, and lists the faults that its
+nemesis drew. Both depend on the seed and on the cluster, so they are drawn again, as in a run of
+the original file.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from simswarm.files.yamltext import Document
 from simswarm.runner.faults import expand
-from simswarm.scenario.loading.load import Settings, load_locked, load_untrusted_with_overrides
-from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.runner.results.bundle import Bundle
+from simswarm.scenario.loading.load import (
+    LOCKED,
+    Settings,
+    load_locked,
+    load_untrusted_with_overrides,
+)
+from simswarm.scenario.loading.write import format_locked_scenario, format_scenario_data
 from simswarm.scenario.model import Scenario
 
 
-def load_saved_scenario(lock: str, settings: Settings, seed: int | None) -> Scenario:
+def load_saved_scenario(bundle: Bundle, settings: Settings, seed: int | None) -> Scenario:
     """Return the scenario of a saved run, which may be someone else's.
 
     Args:
-        lock: The run's locked scenario.
+        bundle: The saved run.
         settings: Values that override those of the run, keyed by path.
         seed: The seed of the new run, or None for the scenario's seed.
 
     Raises:
         ScenarioErrors: The scenario or a setting is invalid.
     """
+    lock = _restore_random_targets(bundle)
     scenario = load_locked(lock)
     original = _find_scenario_before_draw(scenario)
     if original is not None and (settings or seed not in (None, scenario.seed)):
@@ -33,6 +42,19 @@ def load_saved_scenario(lock: str, settings: Settings, seed: int | None) -> Scen
         scenario = load_untrusted_with_overrides(lock, settings)
     # Reports would otherwise point to the lines of a file that the user doesn't have.
     return scenario.with_origin(replace(scenario.origin, file=""))
+
+
+def _restore_random_targets(bundle: Bundle) -> str:
+    """Return a bundle's locked scenario with its random targets as they were written."""
+    written = bundle.meta.get("random_events")
+    if not written:
+        return bundle.lock
+    load_locked(bundle.lock)  # Only a valid scenario is known to have the right shape.
+    data = Document(bundle.lock, LOCKED).data
+    events = enumerate(data.get("events", ()))
+    return format_scenario_data(
+        data | {"events": [written.get(str(index), event) for index, event in events]}
+    )
 
 
 def _find_scenario_before_draw(saved: Scenario) -> Scenario | None:

@@ -635,6 +635,7 @@ class ScenarioRunner:
             self.expectations,
             self.world.checkpoints,
             self.views,
+            self.simulation.actions.resolved,
             remarks=remarks,
             failed_events=frozenset(
                 failure.number for failure in self.simulation.find_failed_events(self._timeline_end)

@@ -12,6 +12,7 @@ from hypothesis import HealthCheck, Phase, assume, given, settings
 from hypothesis import strategies as st
 
 import simswarm
+from simswarm.runner.results.run import lock_scenario
 from simswarm.scenario.loading.load import load_scenario
 
 TARGETS = ["leader", "followers", "m1", "w1", "w2", "minority", "random(workers)", "running(web)"]
@@ -116,7 +117,7 @@ def check(seed: int, cluster: dict, update: dict, events: list[dict]) -> None:
     run = simswarm.run(scenario, seed=seed)
     assert [invariant.name for invariant in run.invariants if not invariant.holds] == []
     assert run.story()
-    again = simswarm.run(run.lock())
+    again = simswarm.run(lock_scenario(scenario, seed, None, run._resolved))
     assert (again.digest, again.result["trace_digest"]) == (
         run.digest,
         run.result["trace_digest"],

@@ -8,6 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.runner.fork import fork_scenario
+from simswarm.runner.results.run import lock_scenario
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import list_shipped_scenarios
@@ -87,7 +88,7 @@ def test_the_trace_level_changes_neither_digest():
 )
 def test_a_locked_scenario_is_the_same_run(name):
     run = simswarm.run(name, seed=3)
-    again = simswarm.run(run.lock())
+    again = simswarm.run(lock_scenario(run.scenario, run.seed, run._until, run._resolved))
     assert again.digest == run.digest
     assert again.result["trace_digest"] == run.result["trace_digest"]
     assert again.verdict == run.verdict
@@ -281,15 +282,16 @@ def test_a_command_at_a_worker_or_a_dead_node_gets_dockers_response():
 
 
 @pytest.mark.slow
-def test_random_targets_are_drawn_from_the_seed_also_in_a_locked_scenario():
+def test_random_targets_are_drawn_from_the_seed_recorded_and_locked():
     line = "events: [{id: hit, at: 5s, crash: 'random(2, workers)', for: 10s}]"
     scenario = small(line, **{"cluster.workers": 6})
     drawn = {seed: simswarm.run(scenario, seed=seed) for seed in (1, 2, 3, 4)}
     hit = {seed: r.trace.records("event")[0].get("targets") for seed, r in drawn.items()}
     assert len(set(hit.values())) > 1
     assert all(len(nodes) == 2 for nodes in hit.values())
-    for seed in (1, 2):
-        assert simswarm.run(drawn[1].lock(), seed=seed).digest == drawn[seed].digest
+    text = lock_scenario(scenario, 1, None, drawn[1]._resolved)
+    assert "random" not in text
+    assert simswarm.run(text).digest == drawn[1].digest
 
 
 def test_faults_are_undone_after_their_time():

@@ -43,7 +43,7 @@ from simswarm.runner.state.event_log import Command, Firing
 from simswarm.runner.state.events import format_occurrence_id
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.instant_faults import InstantFaults
-from simswarm.runner.state.targets import Resolver, find_unknown_names
+from simswarm.runner.state.targets import Resolver, find_unknown_names, is_random
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.single_requests import SingleRequests
 from simswarm.scenario.grammar.moments import NEMESIS
@@ -131,6 +131,8 @@ class EventExecutor:
         self._scenario = scenario
         self.machine_faults = MachineFaults(world, scenario.cluster.machines)
         self.boots = BootTracker(world, scenario.cluster, self._start_node)
+        self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
+        """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[tuple[Event, str]] = []
         """The events that did less than they say, each with the reason."""
         self.fault_times: list[Instant] = []
@@ -250,7 +252,10 @@ class EventExecutor:
         resolver = Resolver(self._view, stream)
         nodes = resolver.nodes(targets)
         if unmatched := resolver.describe_unmatched(targets):
+            # The locked scenario keeps these targets as written, so that its verdict is the same.
             self._firing.missed = unmatched
+        elif is_random(targets):
+            self.resolved.setdefault(number, {})[field] = nodes
         return nodes
 
     def _record_firing(

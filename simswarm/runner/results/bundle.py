@@ -2,7 +2,7 @@
 
 A bundle contains nothing executable:
 
-    scenario.lock.yaml   the scenario with its seed, and every default and stack written out
+    scenario.lock.yaml   the scenario with every default, stack and random choice written out
     trace.ndjson.gz      the trace, one JSON object a line
     views/               summaries of state every so often, for seeking
     result.json          the result
@@ -78,6 +78,8 @@ class _BundleMetadata(msgspec.Struct):
     live: bool = False
     load: float | None = None
     validation: str | None = None
+    random_events: dict[str, dict[str, object]] = {}
+    """The events whose random targets the locked scenario has pinned, as written, by index."""
 
 
 class BundleError(ScenarioError):

@@ -12,10 +12,10 @@ import shlex
 import sys
 import warnings
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
@@ -27,8 +27,9 @@ from simswarm.runner.results.result import MODEL_VERSION, Json
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption, format_assumption_lines
+from simswarm.scenario.grammar.targets import Named, find_name_in_two_groups
 from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.scenario.model import Cluster, Scenario
+from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.scenario.recorded_digest import (
     RecordedDigest,
     compare_digest,
@@ -47,6 +48,9 @@ if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
     from simswarm.report.story import Line
     from simswarm.report.viewer import Page, Recording
+
+Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
+"""The nodes of random targets: event number → field → nodes."""
 
 
 class Trace(tuple[TraceRecord, ...]):
@@ -136,6 +140,8 @@ class Run:
     """Intermediate digests, which locate the point at which two runs diverge."""
     _views: Sequence[Json] = ()
     """Periodic summaries of the swarm's state, for the bundle; empty unless requested."""
+    _resolved: Resolved = field(default_factory=dict)
+    """The nodes that random targets resolved to, by event index and field."""
     command: str = ""
     """The command line that repeats the run, if it is known."""
     recorded_digest: RecordedDigest | None = None
@@ -282,8 +288,7 @@ class Run:
 
     def lock(self) -> str:
         """Return the locked scenario: YAML that reproduces the run, with all defaults filled in."""
-        pinned = self.scenario.model_copy(update={"seed": self.seed, "until": self._until})
-        text = format_locked_scenario(pinned)
+        text = lock_scenario(self.scenario, self.seed, self._until, self._resolved)
         recorded = self.recorded_digest
         if recorded is None or recorded.outcome == "not compared":
             return text
@@ -338,6 +343,12 @@ class Run:
             meta["changed"] = True
         if self.command:
             meta["command"] = self.command
+        if self._resolved:
+            meta["random_events"] = {
+                str(number): self.scenario.events[number].model_dump(exclude_none=True)
+                for number in self._resolved
+                if number < len(self.scenario.events)  # The scenario may lack injected events.
+            }
         python = ".".join(str(part) for part in sys.version_info[:3])
         provenance = {"simswarm": __version__, "model_version": MODEL_VERSION, "python": python}
         provenance |= {"file": self.scenario.file, "seed": self.seed, "digest": self.digest}
@@ -357,3 +368,39 @@ def warn_of_private_files(messages: Iterable[str]) -> None:
     """Issue a `PrivateFileWarning` for each message, attributed to the user's calling code."""
     for message in messages:
         warnings.warn(message, PrivateFileWarning, stacklevel=3)
+
+
+def lock_scenario(scenario: Scenario, seed: int, until: int | None, resolved: Resolved) -> str:
+    """Return a reproducible scenario, with its seed, end time and random targets pinned."""
+    events = tuple(
+        _with_resolved_targets(event, resolved.get(number, {}))
+        for number, event in enumerate(scenario.events)
+    )
+    return format_locked_scenario(
+        scenario.model_copy(update={"seed": seed, "until": until, "events": events})
+    )
+
+
+def _with_resolved_targets(event: Event, resolved: Mapping[str, tuple[str, ...]]) -> Event:
+    """Replace the random targets of an event with the nodes that were drawn.
+
+    A repeated event keeps its random targets.
+    """
+    if not resolved or event.every is not None:
+        return event
+    action = event.action
+    fields = {"from": "source", "to": "target"}
+    changes: dict[str, Any] = {}
+    for name, nodes in resolved.items():
+        targets = tuple(map(Named, nodes))
+        if not targets:
+            return event  # no node was drawn, and a file can't have an empty list
+        if name.startswith("group"):
+            groups = changes.get("groups", getattr(action, "groups", ()))
+            at = int(name.removeprefix("group"))
+            changes["groups"] = (*groups[:at], targets, *groups[at + 1 :])
+        else:
+            changes[fields.get(name, name)] = targets
+    if find_name_in_two_groups(changes.get("groups", ())):
+        return event  # A file can't name a node in two groups, and the seed repeats the draw.
+    return event.model_copy(update={event.verb: action.model_copy(update=changes)})
