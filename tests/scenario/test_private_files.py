@@ -60,13 +60,17 @@ HEAD = "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 2s\n"
 
 @pytest.fixture
 def scenario(tmp_path, monkeypatch):
-    """Enter a project, and return the path of its scenario. Two files are outside of it."""
+    """Enter a project, and return the path of its scenario. Some files are outside of it."""
     folder = tmp_path / "project"
     folder.mkdir()
     monkeypatch.chdir(folder)
     (tmp_path / "prod.yml").write_text(STACK)
     (tmp_path / "prod.env").write_text(VARIABLES)
     (folder / "stack.yml").write_text(STACK)
+    (tmp_path / "other.yml").write_text("version: '3.9'\nx-token: hunter2\n")
+    (tmp_path / ".prod").mkdir()
+    (tmp_path / ".prod/stack.yml").write_text(STACK)
+    (folder / "linked").symlink_to("..")
     (folder / "link.yml").symlink_to("../prod.yml")
     return folder / "t.yaml"
 
@@ -80,14 +84,17 @@ def warned(scenario) -> list[str]:
     ("use", "name"),
     [
         ("env_file: F", "../prod.env"),
-        ("stack: F", "../prod.yml"),
+        ("stack: F", "../.prod/stack.yml"),
         ("stack: [stack.yml, F]", "link.yml"),
-        ("events: [{at: 0s, deploy: {shop: F}}]", "../prod.yml"),
-        ("events: [{at: 0s, docker: stack deploy -c F shop}]", "../prod.yml"),
-        ("events: [{at: 0s, docker: stack config -c F}]", "../prod.yml"),
+        ("stack: [stack.yml, F]", "../other.yml"),
+        ("stack: F", "linked/prod.yml"),
+        ("events: [{at: 0s, deploy: {shop: F}}]", "link.yml"),
+        ("events: [{at: 0s, docker: stack deploy -c F shop}]", "link.yml"),
+        ("events: [{at: 0s, docker: stack config -c F}]", "link.yml"),
+        ("events: [{at: 0s, docker: config create c F}]", "../prod.yml"),
         ("events: [{at: 0s, docker: secret create s F}]", "../prod.env"),
         ("stack: {services: {web: {image: 'a:1', env_file: F}}}", "../prod.env"),
-        ("sweep: {grid: {stack: [stack.yml, F]}}", "../prod.yml"),
+        ("sweep: {grid: {stack: [stack.yml, F]}}", "link.yml"),
     ],
 )
 def test_every_way_to_name_a_file_warns(scenario, use, name):
@@ -103,7 +110,15 @@ def test_outside_means_outside_the_directory_of_the_scenario_not_of_the_stack(sc
     assert warned(scenario) == []
     Path("../prod.yml").write_text(stack.replace("../stack.yml", "prod.env"))
     scenario.write_text(HEAD + "stack: ../prod.yml")
-    assert sorted(warned(scenario)) == ["../prod.yml", "prod.env"]
+    assert warned(scenario) == ["prod.env"]
+
+
+@pytest.mark.parametrize(("mode", "names"), [(0o644, []), (0o600, ["../prod.yml"])])
+def test_a_stack_may_be_outside_unless_it_seems_private(scenario, mode, names):
+    Path("../prod.yml").chmod(mode)
+    scenario.write_text(HEAD + "stack: ../prod.yml")
+    scenario.chmod(0o644)
+    assert warned(scenario) == names
 
 
 @pytest.mark.parametrize(
@@ -121,26 +136,30 @@ def test_a_scenario_in_a_closed_home_directory_warns_of_its_neighbours(scenario,
 @pytest.mark.parametrize(
     "words",
     [
-        "run t.yaml --set stack=../prod.yml",
+        "run t.yaml --set stack=../.prod/stack.yml",
         "--quiet run t.yaml --env-file ../prod.env",
-        "run t.yaml --fork-at 1s --with 'deploy: ../prod.yml'",
-        "view t.yaml --set stack=../prod.yml --out page.html",
-        pytest.param("sweep t.yaml --set stack=../prod.yml --seeds 1..1", marks=pytest.mark.slow),
-        pytest.param("hunt t.yaml --set stack=../prod.yml --seeds 1", marks=pytest.mark.slow),
+        "run t.yaml --fork-at 1s --with 'deploy: ../.prod/stack.yml'",
+        "view t.yaml --set stack=../.prod/stack.yml --out page.html",
+        pytest.param(
+            "sweep t.yaml --set stack=../.prod/stack.yml --seeds 1..1", marks=pytest.mark.slow
+        ),
+        pytest.param(
+            "hunt t.yaml --set stack=../.prod/stack.yml --seeds 1", marks=pytest.mark.slow
+        ),
     ],
 )
 def test_commands_warn_once(scenario, capsys, words):
     scenario.write_text(HEAD.replace("until: 2s\n", ""))
     assert run(shlex.split(words)) == 0
-    assert capsys.readouterr().err.count("of ../prod.") == 1
+    assert capsys.readouterr().err.count("of ../") == 1
 
 
 def test_python_warns_when_a_bundle_or_page_is_made(scenario):
-    scenario.write_text(HEAD + "stack: ../prod.yml")
+    scenario.write_text(HEAD + "stack: ../.prod/stack.yml")
     done, swarm = simswarm.run(scenario), Cluster(1, 0)
-    swarm.docker("stack deploy -c ../prod.yml shop")
+    swarm.docker("stack deploy -c ../.prod/stack.yml shop")
     for make in (done.save, done.view, swarm.view):
-        with pytest.warns(PrivateFileWarning, match=r"\.\./prod\.yml"):
+        with pytest.warns(PrivateFileWarning, match=r"\.prod/stack\.yml"):
             make()
     assert swarm.scenario().startswith("# warning: ")
 
@@ -182,10 +201,10 @@ def test_a_missing_file_is_not_looked_for_in_the_current_directory(scenario, mon
 
 
 def test_paths_in_a_grid_are_relative_to_the_scenario(scenario, monkeypatch):
-    scenario.write_text(HEAD + "sweep: {grid: {stack: [../prod.yml]}}")
+    scenario.write_text(HEAD + "sweep: {grid: {stack: [link.yml]}}")
     monkeypatch.chdir("..")
     (warning,) = plan(load_scenario(scenario)).file_warnings
-    assert "../prod.yml" in warning
+    assert "link.yml" in warning
 
 
 @pytest.mark.parametrize(

@@ -288,9 +288,13 @@ class StackReader:
         try:
             text = self._stdin if name == STDIN else None
             if text is None:
-                text = named.text(name, "content")
+                text = named.text(name, "stack")
             text = text.replace("\r\n", "\n").replace("\r", "\n")
-            self._files[name] = StackDocument(text, str(file), client_of(self._client.name))
+            document = StackDocument(text, str(file), client_of(self._client.name))
+            has_services = _is_inline_stack(document.data) and document.data["services"]
+            if name != STDIN and not has_services:
+                named.warn_if_outside(name)
+            self._files[name] = document
         except UnreadableFileError as error:
             is_relative = named.folder is not None and not FilePath(name).is_absolute()
             hint = ScenarioHint("paths are relative to the scenario file") if is_relative else ""

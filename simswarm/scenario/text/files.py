@@ -29,8 +29,11 @@ MAX_BYTES = 8_000_000
 _GROUP_OR_OTHERS_READ = 0o044
 """The read permission bits for group and others."""
 
-Kept = Literal["content", "variables", "fingerprint"]
-"""The part of a referenced file that is stored in bundles, HTML reports and recordings."""
+Kept = Literal["content", "stack", "variables", "fingerprint"]
+"""The part of a referenced file that is stored in bundles, HTML reports and recordings.
+
+`stack` is the content of a stack file, which users often keep outside the scenario's directory.
+"""
 SearchPaths = Mapping[FilePath, Sequence[FilePath]]
 """For each stack file, the directories in which to look for the files that it refers to."""
 
@@ -247,7 +250,8 @@ class NamedFiles:
         self.paths.append(path.absolute())
         if self.is_untrusted:
             return content  # nothing private is kept, so there is nothing to warn of
-        reason = _explain_outside_project(path, self.folder)
+        reason = _explain_outside_project(path, self.folder, is_stack=kept == "stack")
+        kept = "content" if kept == "stack" else kept
         if not reason and kept != "fingerprint":  # the file of a secret is meant to be private
             reason = self._explain_why_private(path, self.folder, content)
         if not reason and kept == "content" and path.resolve().name.startswith("."):
@@ -258,6 +262,14 @@ class NamedFiles:
             self._warn_about_private_file(name, kept, reason)
         self._record_file_use(path.resolve(), name, kept)
         return content
+
+    def warn_if_outside(self, name: str) -> None:
+        """Apply the rule for other files to a file that was read as a stack, but isn't one."""
+        if self.folder is None or self.is_untrusted or name in self.warnings.values():
+            return
+        path = self.folder / self._restore_masked_values(name)
+        if reason := _explain_outside_project(path, self.folder):
+            self._warn_about_private_file(name, "content", reason)
 
     def _restore_masked_values(self, name: str) -> str:
         for placeholder, value in self.masked.items():
@@ -312,16 +324,22 @@ class NamedFiles:
         )
 
 
-def _explain_outside_project(path: FilePath, folder: FilePath) -> str:
+def _explain_outside_project(path: FilePath, folder: FilePath, *, is_stack: bool = False) -> str:
     """Return the reason why a file is not part of the scenario's project, or "" if it is.
 
-    Symbolic links are followed.
+    Symbolic links are followed. A stack may be outside `folder` if its path shows that it is.
     """
     real, home = path.resolve(), folder.resolve()
     if not real.is_relative_to(home):
-        return f"it is outside {home}"
+        seems_inside = FilePath(os.path.abspath(path)).is_relative_to(os.path.abspath(folder))
+        if not is_stack or seems_inside or path.is_symlink():
+            return f"it is outside {home}"
     # such as .git, or .aws if the scenario was saved in the home directory
-    hidden = [part for part in real.relative_to(home).parent.parts if part.startswith(".")]
+    hidden = [
+        parent.name
+        for parent in reversed(real.parents)
+        if parent.name.startswith(".") and not home.is_relative_to(parent)
+    ]
     return f"it is in the hidden directory {hidden[0]}" if hidden else ""
 
 
