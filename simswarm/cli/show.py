@@ -41,6 +41,8 @@ MAX_VIOLATIONS = 3
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
 STATUSES: dict[str, Status] = {"pass": "passed", "fail": "failed", "undecided": "undecided"}
 VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
+_NOTES_SHOWN_EARLIER = ("private-file", "data-left-behind")
+"""The codes of the notes that the header or the story already contains."""
 
 
 def print_header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
@@ -91,6 +93,8 @@ def print_run_story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
         head = f"  {line.time}  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
         print_detail(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
+        for output in line.indented_output:
+            print_detail(f"  {output}", wrap=False)
     print_detail()
 
 
@@ -234,7 +238,7 @@ def print_footer(run: Run, suggestion: str | None = None) -> None:
         suggestion: The line to show instead of the command that repeats the run.
     """
     for remark in run.remarks:
-        if remark.effect == "note" and remark.code != "private-file":  # those are in the header
+        if remark.effect == "note" and remark.code not in _NOTES_SHOWN_EARLIER:
             print_detail(f"  note  {remark.message}", style="yellow")
     print_detail()
     if run.scenario.look_for:

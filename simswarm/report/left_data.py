@@ -96,7 +96,7 @@ class LeftBehindDataFinder:
             volumes = tuple(volume for volume in volumes if volume in (missing or moved))
             folders = tuple(folder for folder in folders if folder in (missing or moved))
             if missing:
-                verb = "runs on" if is_new else "has moved to"
+                verb = "is running on" if is_new else "has moved to"
                 message = (
                     f"{name} {verb} {node}; {_describe_missing_data(node, volumes, folders, left)}"
                 )

@@ -30,6 +30,13 @@ class MembershipNarrator:
         self._lines: list[tuple[SetText, str]] = []
         """The lines about the latest change, which may affect several members."""
 
+    @property
+    def voters(self) -> list[str]:
+        """The voters of the newest configuration; empty if any member's status is unknown."""
+        if None in self._votes.values():
+            return []
+        return [member for member, is_voter in self._votes.items() if is_voter]
+
     def on_record(self, record: TraceRecord) -> None:
         """Add a line for a member whose status has changed."""
         subject, action = str(record.get("subject")), str(record.get("action"))

@@ -1,27 +1,30 @@
 """Summarises the trace records about services and secrets in a few story sentences.
 
-A line such as "web 3 -> 2 tasks" counts the tasks that run, and should run, according to the
-managers. `task_counts.py` decides which changes of that count are reported.
-
+The sentences tell causes, such as a failed task or an update, and not the resulting task counts.
 The rest of the story is implemented in `story.py`.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import takewhile
 from typing import NamedTuple, TypeAlias
 
 from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
 from simswarm.report.history import RunHistory
-from simswarm.report.task_counts import BURST_TIME, LASTING_TIME, CountChange, RunningCount
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.services import Services
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 
+REPLACEMENT_TIME: Duration = 10 * SECOND
+"""The time after which a task without a successor is reported as not restarted."""
 CAUSE_WINDOW: Duration = 500 * MILLISECOND
 """The time within which a dependency or an overload explains a failed health check."""
 SETTLING_TIME: Duration = 100 * MILLISECOND
@@ -70,13 +73,10 @@ class _ServiceState:
     image: str = ""
     is_scaled_during_update: bool = False
     """True if the latest change of the spec has scaled an updating service, and kept its image."""
-    count: RunningCount = field(default_factory=RunningCount)
-    stopped: set[str] = field(default_factory=set)
-    """The tasks that count as running although their containers have stopped."""
-    is_count_known: bool = False
-    """True once the story has stated how many of the service's tasks run."""
-    exits: dict[str, Instant] = field(default_factory=dict)
-    """Slot, or node of a global task → the time of an exit that no new task has followed yet."""
+    created: Counter[str] = field(default_factory=Counter)
+    """Slot, or node of a global task → the number of tasks that it has had."""
+    exits: dict[str, TraceRecord] = field(default_factory=dict)
+    """Slot → the record with which a task has ended or was shut down; the latest comes last."""
     failures: int = 0
     has_hidden_failure: bool = False
     """True if a failure has been suppressed since all tasks last ran."""
@@ -95,13 +95,21 @@ class _ServiceState:
     def track_exit(self, record: TraceRecord) -> None:
         """Update `exits` for a task's change, which `set_task` must not have recorded yet."""
         id, desired = str(record.get("task")), record.get("desired")
-        slot = str(record.get("slot") or record.get("assigned"))
-        if id not in self.tasks or desired == "remove":
+        slot = _get_slot(record)
+        if id not in self.tasks:
+            self.created[slot] += 1
             self.exits.pop(slot, None)
-        elif record.get("to") in ENDED and desired != "ready" and not self.is_job:
+        elif desired == "remove":
+            self.exits.pop(slot, None)
+        elif desired != "ready" and not self.is_job:
             state_before, desired_before = self.tasks[id]
-            if desired_before == "ready" or (desired_before == "running" and state_before in LIVE):
-                self.exits[slot] = record.t_ns
+            # A global service needs no task on a node that is down or drained.
+            is_evicted = desired == "shutdown" and record.get("slot") is not None
+            if (record.get("to") in ENDED or is_evicted) and (
+                desired_before == "ready" or (desired_before == "running" and state_before in LIVE)
+            ):
+                self.exits.pop(slot, None)
+                self.exits[slot] = record
 
     def set_spec(self, replicas: int | None, image: str) -> None:
         """Record the replica count and the image of a new spec."""
@@ -148,8 +156,11 @@ class _ServiceUndo(NamedTuple):
 class ServiceNarrator:
     """Converts changes of services and their tasks to story sentences."""
 
-    def __init__(self, add_line: AddLine, history: RunHistory) -> None:
-        self._add_line, self._history = add_line, history
+    def __init__(self, add_line: AddLine, history: RunHistory, scenario: Scenario | None) -> None:
+        self._add_line = add_line
+        self._history = history
+        self._scenario = scenario
+        self._one_shots = frozenset(scenario.one_shot_services if scenario else ())
         self._task_records: dict[str, TraceRecord] = {}
         """Task id → its latest `task.state` record, in the order of the tasks' creation."""
         self._blamed_at: dict[str, Instant] = {}
@@ -162,8 +173,7 @@ class ServiceNarrator:
         self._waiting: dict[str, None] = {}
         """Services with blocked tasks whose reasons have not been reported yet."""
         self._open: dict[str, None] = {}
-        """Services that may have unreported changes of their count, or unreported exits."""
-        self._now: Instant = 0
+        """Services that may have unreported exits."""
         self._changed: dict[str, Instant] = {}
         """Services to check when all records of this change have been read."""
         self._undo: deque[_TaskUndo | _ServiceUndo] = deque(maxlen=UNDO_LOG_SIZE)
@@ -183,12 +193,18 @@ class ServiceNarrator:
         self.is_brief = False
         """True while tasks are expected to move; their recovery isn't reported then."""
 
+    @cached_property
+    def _restart_policies(self) -> dict[str, list[RestartPolicy]]:
+        """The restart policies that the scenario gives each service. The trace has none."""
+        return {
+            service.name: [spec.task.restart or RestartPolicy() for spec in service.versions]
+            for service in (Services(self._scenario) if self._scenario else ())
+        }
+
     def reset_baseline(self) -> None:
         """Use the current state as the baseline: only later changes are reported."""
         self._up = True
         for service in self._services.values():
-            service.count.take_changes()
-            service.is_count_known = service.running > 0
             service.settled = service.running == service.wanted
             service.failures = 0
             service.has_hidden_failure = False
@@ -198,11 +214,9 @@ class ServiceNarrator:
         self._open.clear()
         self._changed.clear()
 
-    def roll_back(self, last_index: int) -> None:
+    def roll_back(self, last_index: int, now: Instant) -> None:
         """Undo the changes after Raft index `last_index`, which a forced new cluster lost."""
         names: dict[str, None] = {}
-        for name in list(self._open):
-            self._report_counts(self._services[name])
         while self._undo and self._undo[-1].log_index > last_index:
             undo = self._undo.pop()
             service = undo.service
@@ -213,14 +227,11 @@ class ServiceNarrator:
                 case _ServiceUndo():
                     if self._services.get(service.name) is not service:
                         self._services[service.name] = service
-                        self._add_line(self._now, f"{service.name} is back: its removal is lost")
+                        self._add_line(now, f"{service.name} is back: its removal is lost")
                     service.replicas, service.image = undo.replicas, undo.image
                     service.updating, service.iteration = undo.updating, undo.iteration
         for name in names:
             service = self._get_service_state(name)
-            service.stopped = {id for id in service.tasks if self._get_stop_time(id) is not None}
-            self._observe_count(service, self._now)
-            self._report_counts(service, " in Swarm's records only, as changes are lost")
             service.settled = service.running == service.wanted
             service.exits.clear()
             self._changed.pop(name, None)
@@ -255,7 +266,7 @@ class ServiceNarrator:
         return ""
 
     def report_due_changes(self, now: Instant) -> None:
-        """Add the overdue story lines: lasting task counts, recoveries and long-blocked tasks."""
+        """Add the overdue story lines: final exits, recoveries and long-blocked tasks."""
         for name in list(self._waiting):
             self._report_blocked_tasks(self._services[name], now - MIN_BLOCKED_TIME)
         for name, t in list(self._changed.items()):
@@ -263,43 +274,61 @@ class ServiceNarrator:
                 del self._changed[name]
                 self._report_convergence(self._services[name], t)
         for name in list(self._open):
-            service = self._services[name]
-            if service.count.is_lasting(now):
-                self._report_counts(service)
-                self._report_exits_without_restart(service, now - LASTING_TIME)
-                if not service.exits:
-                    del self._open[name]
+            # Waiting for the latest exit lets one line report all of them.
+            latest = next(reversed(self._services[name].exits.values()), None)
+            if latest is None or now - latest.t_ns >= REPLACEMENT_TIME:
+                self._report_exits_without_restart(self._services[name], now)
+                del self._open[name]
 
-    def close(self) -> None:
+    def close(self, now: Instant) -> None:
         """Report all pending changes at the end of the run."""
         for name in list(self._waiting):
             self._report_blocked_tasks(self._services[name], None)
         for name, t in self._changed.items():
             self._report_convergence(self._services[name], t)
         for name in list(self._open):
-            self._report_counts(self._services[name])
-            self._report_exits_without_restart(self._services[name], self._now)
-
-    def _observe_count(self, service: _ServiceState, t: Instant) -> None:
-        service.stopped = {id for id in service.stopped if service.tasks.get(id) == RUNNING}
-        service.count.observe(t, service.running, len(service.stopped))
-        self._open[service.name] = None
-
-    def _report_counts(self, service: _ServiceState, remark: str = "") -> None:
-        """Report the changes that have led to the current number of running tasks."""
-        for change in service.count.take_changes():
-            service.is_count_known = True
-            counts = f"{change.before} -> {_format_task_count(change.after)}"
-            text = f"{service.name} {counts}{remark or _explain_loss(service, change)}"
-            if change.stopped:
-                text += f" (Swarm's count includes {plural(change.stopped, 'stopped container')})"
-            self._add_line(change.t, text)
+            self._report_exits_without_restart(self._services[name], now)
 
     def _report_exits_without_restart(self, service: _ServiceState, limit: Instant) -> None:
-        """Report the final exits up to the time `limit` that no count line has mentioned."""
-        times = [service.exits.pop(slot) for slot, t in list(service.exits.items()) if t <= limit]
-        if times:
-            self._add_line(max(times), f"{service.name}: {_describe_final_exits(len(times))}")
+        """Report the tasks that have ended up to the time `limit`, and have no successor."""
+        if not service.exits:
+            return
+        occupied = {
+            _get_slot(self._task_records[id])
+            for id, (state, desired) in service.tasks.items()
+            if desired == "ready" or (desired == "running" and state in LIVE)
+        }
+        by_reason: dict[str, list[TraceRecord]] = {}
+        for slot, record in list(service.exits.items()):
+            if record.t_ns > limit:
+                continue
+            del service.exits[slot]
+            has_completed = record.get("to") == "complete" and service.name in self._one_shots
+            if has_completed or slot in occupied:
+                continue
+            if reason := self._explain_missing_restart(service, record):
+                by_reason.setdefault(reason, []).append(record)
+        for reason, records in by_reason.items():
+            tasks = f"{format_task_name(records[0])} is"
+            if len(records) > 1:
+                tasks = f"{len(records)} {service.name} tasks are"
+            self._add_line(records[-1].t_ns, f"{tasks} not restarted: {reason}")
+
+    def _explain_missing_restart(self, service: _ServiceState, record: TraceRecord) -> str | None:
+        """Name the setting that prevents a task's restart, or return None if none does."""
+        if service.name not in self._restart_policies:  # for example, created in the playground
+            has_exited = record.get("to") in ("complete", "failed")
+            return "the restart condition or max_attempts prevents it" if has_exited else None
+        restarts = service.created[_get_slot(record)] - 1
+        reasons = []
+        for policy in self._restart_policies[service.name]:
+            if policy.condition is RestartCondition.NONE:
+                reasons.append("the restart condition is none")
+            elif policy.condition is RestartCondition.ON_FAILURE and record.get("to") == "complete":
+                reasons.append("the restart condition is on-failure")
+            elif 0 < policy.max_attempts <= restarts:
+                reasons.append(f"max_attempts ({policy.max_attempts}) is reached")
+        return ", or ".join(dict.fromkeys(reasons)) or None
 
     def on_fault(self) -> None:
         """Record that the story shows a fault, so that the next recovery is reported as well."""
@@ -327,7 +356,8 @@ class ServiceNarrator:
             service.waits.pop(id, None)
         service.track_exit(record)
         service.set_task(id, state, desired)
-        self._observe_count(service, record.t_ns)
+        if service.exits:
+            self._open[service.name] = None
         self._track_task_record(record)
         has_ended = state != record.get("from") and state in ENDED
         if has_ended and (state != "complete" or not service.is_job):
@@ -348,14 +378,6 @@ class ServiceNarrator:
             node_tasks[id] = None
         else:
             node_tasks.pop(id, None)
-
-    def track_containers(self, record: TraceRecord) -> None:
-        """Note that a task's container has stopped. Other records only advance the time."""
-        self._now = record.t_ns
-        if record.kind == "engine.container" and record.get("action") == "die":
-            task = record.get("task")
-            if known := self._task_records.get(task):
-                self._get_service_state(known.get("service")).stopped.add(task)
 
     def _get_stop_time(self, task: str) -> Instant | None:
         """Return the time at which a task's container stopped, whatever the managers see."""
@@ -401,7 +423,6 @@ class ServiceNarrator:
         self._save_task_state_for_undo(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
-        self._observe_count(service, record.t_ns)
         for known in (self._healthy, self._unhealthy, self._needs, self._overloads):
             known.pop(id, None)
 
@@ -436,8 +457,7 @@ class ServiceNarrator:
         action = record.get("action")
         replicas = record.get("replicas")
         if action == "remove" or (service.running == service.wanted and not service.updating):
-            # The count would have lasted without this change.
-            self._report_counts(service)
+            # This change may create tasks in the empty slots, which are not restarts.
             self._report_exits_without_restart(service, record.t_ns - SETTLING_TIME)
         if action == "update" and service.replicas not in (None, replicas) and not service.is_job:
             scale = f"from {service.replicas} to {plural(replicas, 'replica')}"
@@ -537,27 +557,18 @@ class ServiceNarrator:
         if service.is_job:
             self._report_job_completion(service, t)
             return
-        wanted, running = service.wanted, service.running
-        complete = running == wanted
-        if complete and not (service.updating or self.is_brief):
-            if wanted and not service.settled:
-                self._report_recovery(service, t)
-            elif wanted == service.replicas:
-                self._report_counts(service)
-        service.settled = complete
+        is_complete = service.running == service.wanted
+        is_moving = service.updating or self.is_brief
+        if is_complete and service.wanted and not (service.settled or is_moving):
+            self._report_recovery(service, t)
+        service.settled = is_complete
 
     def _report_recovery(self, service: _ServiceState, t: Instant) -> None:
         """Report that all tasks run, unless the story has shown nothing that says otherwise."""
         is_shown = service.has_shown_fault or not service.has_hidden_failure
         service.has_shown_fault = service.has_hidden_failure = False
-        if not is_shown:
-            return
-        if service.is_count_known:
-            self._report_counts(service)
-        else:
-            service.count.take_changes()  # The first start needs no count line of its own.
-            service.is_count_known = True
-        self._add_line(t, self._describe_running_tasks(service, t))
+        if is_shown:
+            self._add_line(t, self._describe_running_tasks(service, t))
 
     def _describe_running_tasks(self, service: _ServiceState, t: Instant) -> str:
         """State that all tasks run at the time `t`, or that only the managers believe so."""
@@ -566,15 +577,14 @@ class ServiceNarrator:
             for task, states in service.tasks.items()
             if states == RUNNING and (end := self._get_stop_time(task)) is not None and end <= t
         ]
+        claim = f"the {service.name} task is running"
         if service.wanted > 1:
-            tasks, verb = f"all {service.wanted} {service.name} tasks", "run"
-        else:
-            tasks, verb = f"the {service.name} task", "runs"
+            claim = f"all {service.wanted} {service.name} tasks are running"
         if not nodes:
-            return f"{tasks} {verb}"
+            return claim
         containers = "the container" if len(nodes) == 1 else f"{len(nodes)} containers"
         return (
-            f"Swarm believes that {tasks} {verb}, but {containers} on "
+            f"Swarm believes that {claim}, but {containers} on "
             f"{_format_names(sorted(set(nodes)), 'nodes')} {'has' if len(nodes) == 1 else 'have'} "
             "stopped"
         )
@@ -617,6 +627,8 @@ class ServiceNarrator:
             sentence = f"{name} {unhealthy}"
         elif need is not None and need.get("effect") == "exit" and code == 1:
             sentence = f"{name} exits with 1: {_describe_dependency(need)}"
+        elif state == "complete" and service.name in self._one_shots:
+            sentence = f"{service.name if service.replicas == 1 else name} has completed on {node}"
         elif state == "complete":
             sentence = f"{name} exits normally on {node}"
         elif was_replaced:
@@ -634,14 +646,25 @@ class ServiceNarrator:
         blamed_at = self._blamed_at.get(str(record.get("task")))
         self._add_line(record.t_ns if blamed_at is None else blamed_at - 1, f"{sentence}{tail}")
 
+    def describe_convergence(self, record: TraceRecord) -> str:
+        """Describe the services at the start of a `begin: converged` scenario."""
+        parts = []
+        for name, count in (entry.split("=") for entry in record.get("tasks")):
+            if name in self._one_shots and count == "0" and self._has_completed_task(name):
+                parts.append(f"{name} has completed")
+            else:
+                parts.append(f"{name} is running {_format_task_count(int(count))}")
+        parts += [f"{name} is done" for name in record.get("jobs")]
+        what = ", ".join(parts) or "no service is running"
+        return f"swarm has converged, leader {record.get('leader')}: {what}"
 
-def describe_convergence(record: TraceRecord) -> str:
-    """Describe the services that are running at the start of a `begin: converged` scenario."""
-    running = [entry.split("=") for entry in record.get("tasks")]
-    parts = [f"{name} runs {_format_task_count(int(count))}" for name, count in running]
-    parts += [f"{name} is done" for name in record.get("jobs")]
-    what = ", ".join(parts) or "no service runs"
-    return f"swarm has converged, leader {record.get('leader')}: {what}"
+    def _has_completed_task(self, name: str) -> bool:
+        return any(state == "complete" for state, _ in self._get_service_state(name).tasks.values())
+
+
+def _get_slot(record: TraceRecord) -> str:
+    """Return a task's slot, or its node if it belongs to a global service."""
+    return str(record.get("slot") or record.get("assigned"))
 
 
 def format_task_name(record: TraceRecord) -> str:
@@ -663,23 +686,6 @@ def _describe_dependency(need: TraceRecord) -> str:
     """Describe the unreachable dependency in an `application.needs` record."""
     error = need.get("error")
     return f"{need.get('name')} doesn't respond" + (f" ({error})" if error else "")
-
-
-def _explain_loss(service: _ServiceState, change: CountChange) -> str:
-    """Return a suffix about the final exits in a change, and remove them from `service.exits`."""
-    lost = change.before - change.after
-    slots = [slot for slot, t in service.exits.items() if 0 <= change.t - t < BURST_TIME]
-    if lost <= 0 or not slots:
-        return ""
-    for slot in slots:
-        del service.exits[slot]
-    if len(slots) < lost:
-        return f": {len(slots)} of the {lost} {'is' if len(slots) == 1 else 'are'} not restarted"
-    return f": {_describe_final_exits(len(slots))}"
-
-
-def _describe_final_exits(count: int) -> str:
-    return f"the exited {'task is' if count == 1 else 'tasks are'} not restarted"
 
 
 def _format_task_count(count: int) -> str:

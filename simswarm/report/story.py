@@ -20,29 +20,31 @@ import re
 from bisect import bisect_right, insort
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any
 
 from simswarm.docker.units import truncate_with_ellipsis
+from simswarm.report.command_output import OutputLimiter
 from simswarm.report.ending_story import EndingNarrator
 from simswarm.report.history import FaultSpan, RunHistory
 from simswarm.report.left_data import LeftBehindDataFinder
+from simswarm.report.links import LINK_KINDS, MILLION, describe_affected_traffic
 from simswarm.report.membership_story import MembershipNarrator
 from simswarm.report.memory_story import describe_oom_kill, describe_other_memory_usage
 from simswarm.report.outage_story import OutageNarrator
 from simswarm.report.patch_story import PatchNarrator
+from simswarm.report.quorum import QuorumTracker
 from simswarm.report.service_story import (
     SecretNarrator,
     ServiceNarrator,
-    describe_convergence,
     format_task_name,
 )
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.event import filter_action_keys
-from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.base.words import plural
@@ -54,13 +56,17 @@ RECENT_INDEXES = 10_000
 """The number of recent Raft indexes kept to count the changes that a forced new cluster loses."""
 ATTRIBUTION_WINDOW: Duration = SECOND
 """The first sentence within this time after an event, or its response, is attributed to it."""
+HANDOVER_TIME: Duration = 100 * MILLISECOND
+"""A shorter loss of the quorum just before a leader's end, as in a transfer, isn't reported."""
 COMMANDS = filter_action_keys(lambda action: action.story == "response")
 """The scenario actions that are Docker commands, and take effect only when a manager responds."""
 REPORTED_BY_EFFECT = filter_action_keys(lambda action: action.story != "event")
 """The scenario actions that the story omits, because it reports their effects instead."""
 _LEADERLESS = "nothing can be scheduled, surviving tasks keep running"
-MILLION = 1_000_000
-"""A probability of 100 %, in parts per million."""
+_QUORUM_KINDS = frozenset(
+    (*LINK_KINDS, "raft.role", "raft.member", "node.manager", "node.left", "node.failed")
+) | {"process.crash", "process.pause", "process.resume"}
+"""The kinds of records after which a leader may have lost or regained the ability to commit."""
 BILLION = 1_000_000_000
 _RPC_PREFIX = re.compile(r"Error response from daemon: rpc error: code = \w+ desc = ")
 """Matches the gRPC boilerplate at the start of a manager's error, which the story omits."""
@@ -88,6 +94,13 @@ class Line:
     """The Docker command that the line reports, or whose failure it reports."""
     is_failure: bool = False
     """True if the line reports that `command` has failed."""
+    output: list[str] = field(default_factory=list)
+    """The lines that `command` has printed. Control characters are not escaped."""
+
+    @property
+    def indented_output(self) -> list[str]:
+        """The lines of `output`, indented to stand below `text` when it follows `time`."""
+        return [f"{'':{len(self.time) + 4}}{line}".rstrip() for line in self.output]
 
     @property
     def time(self) -> str:
@@ -108,9 +121,13 @@ class Story:
         self.lines: list[Line] = []
         self._raft_alone = scenario is not None and scenario.hunt is not None
         self._history = RunHistory()
-        self._services = ServiceNarrator(self._add_line, self._history)
-        self._secrets = SecretNarrator(self._add_editable_line)
+        self._services = ServiceNarrator(self._add_line, self._history, scenario)
         self._data = LeftBehindDataFinder()
+        self._data_messages: dict[str, None] = {}
+        """The findings about data that was left behind, which the initial summary must keep."""
+        self._output_limiter = OutputLimiter()
+        self._outputs: dict[str, list[str]] = {}
+        """The command of a `docker:` event that hasn't succeeded yet → its line's output."""
         self._patches = PatchNarrator()
         self._is_silent = False
         """True while processing a record that the patch sentences already cover."""
@@ -120,9 +137,10 @@ class Story:
         """Manager → the time of the `--force-new-cluster` that created its group, if any."""
         self._abandoned: set[str] = set()
         """The managers that `--force-new-cluster` left behind, while they stay in the old group."""
+        self._quorum = QuorumTracker(self._history)
         self._no_leader_line: Line | None = None
-        self._leader_without_quorum: str | None = None
-        """The last leader, if it stepped down because it had lost its quorum some time before."""
+        self._no_leader_remark = ""
+        """The text that follows the duration in `_no_leader_line`."""
         self._event = ""
         self._event_at: Instant = -1
         self._responded_at: Instant = -1
@@ -153,9 +171,14 @@ class Story:
         """The Raft indexes of the last `RECENT_INDEXES` entries that contained changes."""
         self._outages = OutageNarrator(self._add_line, self._remove_line, scenario, self._history)
         self._handlers = self._build_handlers()
+        self._membership: MembershipNarrator | None = None
         if scenario is not None and self._raft_alone:
-            narrator = MembershipNarrator(scenario, self._add_editable_line)
-            self._handlers["raft.member"] = narrator.on_record
+            self._membership = MembershipNarrator(scenario, self._add_editable_line)
+            self._handlers["raft.member"] = self._membership.on_record
+        if scenario is not None and any(expectation.exposure for expectation in scenario.expect):
+            secrets = SecretNarrator(self._add_editable_line)
+            self._handlers["secret.delivered"] = secrets.on_record
+            self._handlers["secret.removed"] = secrets.on_record
 
     def _build_handlers(self) -> dict[str, Callable[[TraceRecord], None]]:
         """Return the handler of each record kind."""
@@ -197,8 +220,6 @@ class Story:
             "service.spec": self._services.on_spec,
             "service.update": self._services.on_update,
             "update.stuck": self._on_stuck_update,
-            "secret.delivered": self._secrets.on_record,
-            "secret.removed": self._secrets.on_record,
             "secret.driver": self._on_secret_driver,
             "volume.plugin": self._on_volume_operation,
             "data.conflict": self._on_data_conflict,
@@ -228,7 +249,6 @@ class Story:
         if record.kind == "traffic.state":
             self._services.report_due_changes(record.t_ns)
         self._outages.on_record(record)
-        self._services.track_containers(record)
         if handler is not None:
             if record.kind != "raft.role":  # An isolated manager campaigns all the time.
                 self._outages.note_change(record.t_ns)
@@ -236,7 +256,11 @@ class Story:
             self._is_silent = bool(self._patches.nodes) and self._patches.is_redundant(record)
             handler(record)
             self._is_silent = False
+        if record.kind in _QUORUM_KINDS:
+            self._quorum.on_record(record)
+            self._check_leaders(record.t_ns)
         if (left := self._data.on_record(record)) is not None:
+            self._data_messages[left.message] = None
             self._add_line_with_repeat_limit(left.t, f"data {left.service}", left.message, "")
 
     def _on_data_conflict(self, record: TraceRecord) -> None:
@@ -324,7 +348,7 @@ class Story:
 
     def close(self) -> None:
         """Add and complete the lines that are still pending at the end of the run."""
-        self._services.close()
+        self._services.close(self._last_record_at)
         self._outages.close(self._last_record_at)
         if self._no_leader_line is not None:
             self._no_leader_line.text = self._describe_no_leader(
@@ -336,7 +360,8 @@ class Story:
                 line.digits = 3
 
     def _describe_no_leader(self, how_long: str, consequence: str = _LEADERLESS) -> str:
-        return f"no leader{how_long}" + ("" if self._raft_alone else f": {consequence}")
+        text = f"no leader{how_long}{self._no_leader_remark}"
+        return text if self._raft_alone else f"{text}: {consequence}"
 
     def _add_line(self, t: Instant, text: str, event: str | None = None, **attributes: Any) -> None:
         """Insert a line in chronological order.
@@ -402,7 +427,9 @@ class Story:
         self._repeat_counts.clear()
         self._failed_attempts.clear()
         self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
-        self._add_line(record.t_ns, describe_convergence(record))
+        self._add_line(record.t_ns, self._services.describe_convergence(record))
+        for message in self._data_messages:
+            self._add_line(record.t_ns, message, "")
 
     def _on_scenario_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""
@@ -424,7 +451,11 @@ class Story:
         if record.get("action") in REPORTED_BY_EFFECT and not record.get("remark"):
             return
         command = text if record.get("action") == "docker" else ""
-        self._add_line(record.t_ns, str(record.get("remark") or text), self._event, command=command)
+        output: list[str] = []
+        if command:
+            self._outputs[command] = output
+        sentence = str(record.get("remark") or text)
+        self._add_line(record.t_ns, sentence, self._event, command=command, output=output)
 
     def _report_wiped_managers(self, record: TraceRecord) -> None:
         """Report the machines that don't boot at the end of a crash."""
@@ -441,6 +472,8 @@ class Story:
     def _on_command_result(self, record: TraceRecord) -> None:
         error = record.get("error") or ""
         command, event = record.get("method", ""), str(record.get("event") or "")
+        if (output := self._outputs.get(f"docker {command}")) is not None and not output:
+            output += self._output_limiter.select_lines(command, record.get("result") or "")
         if error:
             reason = truncate_to_one_line(_RPC_PREFIX.sub("", str(error)))
             text = f"{command} failed: {reason}"
@@ -456,6 +489,7 @@ class Story:
                 is_failure=True,
             )
             return
+        self._outputs.pop(f"docker {command}", None)
         if record.get("event") == self._event:
             self._responded_at = record.t_ns
         if failures := self._failed_attempts.pop((event, command), 0):
@@ -509,15 +543,6 @@ class Story:
         if not self._up:
             return
         if role == "leader":
-            if self._no_leader_line is not None:
-                gap = record.t_ns - self._no_leader_line.t
-                how_long = f" for {format_span(gap)}"
-                if self._leader_without_quorum is not None:
-                    how_long += f", plus the time that {self._leader_without_quorum} had no quorum"
-                self._no_leader_line.text = self._describe_no_leader(how_long)
-                self._no_leader_line.outcome_at = record.t_ns
-                self._no_leader_line = None
-            self._leader_without_quorum = None
             again = " again" if node in self._leaders else ""
             group = " of the abandoned managers" if node in self._abandoned else ""
             self._add_line(
@@ -527,8 +552,10 @@ class Story:
         elif node in self._leaders:
             if node not in self._down:
                 self._add_line(record.t_ns, describe_step_down(record))
-            self._leader_without_quorum = node if record.get("cause") == "no_quorum" else None
-            self._record_leader_loss(node, record.t_ns)
+            remark = ""
+            if record.get("cause") == "no_quorum":
+                remark = f", plus the time that {node} had no quorum"
+            self._record_leader_loss(node, record.t_ns, remark)
         elif record.get("cause") and self._leaders:  # a successor was elected in the meantime
             self._add_line(record.t_ns, describe_step_down(record))
         elif role == "follower" and node in self._down:
@@ -556,12 +583,42 @@ class Story:
         others = [node for node in self._leaders if self._raft_groups.get(node) != group]
         self._leaders = dict.fromkeys([*others, winner])
 
-    def _record_leader_loss(self, node: str, t: Instant) -> None:
+    def _record_leader_loss(self, node: str, t: Instant, remark: str = "") -> None:
         del self._leaders[node]
-        if not self._leaders and self._no_leader_line is None:
-            text = self._describe_no_leader("")
-            self._no_leader_line = Line(t, text, alarm=True, without_outcome=text)
-            self.lines.append(self._no_leader_line)
+        if self._leaders:
+            return
+        if (line := self._no_leader_line) is not None and t - line.t < HANDOVER_TIME:
+            self._remove_line(line.t, line.text)
+            self._no_leader_line = None
+        self._begin_leaderless_period(t, remark)
+
+    def _check_leaders(self, t: Instant) -> None:
+        """Begin or end a leaderless period, depending on whether any leader can commit."""
+        voters = self._members.values() if self._membership is None else self._membership.voters
+        reasons = [
+            # The members of an abandoned group aren't tracked.
+            self._quorum.explain_stall(leader, () if leader in self._abandoned else voters)
+            for leader in self._leaders
+        ]
+        if None in reasons:
+            self._end_leaderless_period(t)
+        elif reasons:
+            self._begin_leaderless_period(t, f" ({reasons[0]})")
+
+    def _begin_leaderless_period(self, t: Instant, remark: str) -> None:
+        if self._no_leader_line is not None:
+            return
+        self._no_leader_remark = remark
+        text = self._describe_no_leader("")
+        self._no_leader_line = Line(t, text, alarm=True, without_outcome=text)
+        self.lines.append(self._no_leader_line)
+
+    def _end_leaderless_period(self, t: Instant) -> None:
+        if (line := self._no_leader_line) is None:
+            return
+        line.text = self._describe_no_leader(f" for {format_span(t - line.t)}")
+        line.outcome_at = t
+        self._no_leader_line = None
 
     # ── processes, network, nodes ────────────────────────────────────────────────────────────
 
@@ -695,7 +752,7 @@ class Story:
             record.t_ns, f"{record.node} forces a new cluster from its committed state{lost}"
         )
         self._indexes.clear()
-        self._services.roll_back(last_index)
+        self._services.roll_back(last_index, record.t_ns)
 
     def _on_store_stalled(self, record: TraceRecord) -> None:
         successor = record.get("successor")
@@ -827,9 +884,9 @@ def describe_clock(record: TraceRecord) -> str:
     drift = record.get("drift")
     if drift:
         rate = 100 * int(drift) / BILLION
-        parts.append(f"runs {abs(rate):g}% too {'fast' if rate > 0 else 'slow'}")
+        parts.append(f"is running {abs(rate):g}% too {'fast' if rate > 0 else 'slow'}")
     elif drift is not None:
-        parts.append("runs at normal speed")
+        parts.append("is running at normal speed")
     return " and ".join(parts) or "is unchanged"
 
 
@@ -869,12 +926,6 @@ def _describe_connection_reset(record: TraceRecord) -> str:
 def _describe_lost_routes(record: TraceRecord) -> str:
     sides = " | ".join(record.get("groups")).replace(",", " ")
     return f"no route remains between these groups: {sides}" if sides else ""
-
-
-def describe_affected_traffic(record: TraceRecord) -> str:
-    """Return a suffix naming the traffic that a network fault affects, or "" for all traffic."""
-    kinds = record.get("only", ())
-    return f" for {' and '.join(kinds)} traffic" if kinds else ""
 
 
 def _describe_slowdown(record: TraceRecord) -> str:

@@ -42,7 +42,7 @@ def test_the_first_deploy_lies_before_time_0_and_is_no_outage():
     assert -SECOND < listens.t_ns < 0
     assert done.result["raft"]["leader_changes"][0]["at"] < task["created"]
     assert [record.t_ns for record in done.trace] == sorted(record.t_ns for record in done.trace)
-    assert done.story() == ["    0.0s  swarm has converged, leader m1: web runs 1 task"]
+    assert done.story() == ["    0.0s  swarm has converged, leader m1: web is running 1 task"]
 
 
 def test_no_request_fails_on_any_node_and_the_tables_are_right_at_time_0():
@@ -60,12 +60,20 @@ expect:
 @pytest.mark.parametrize(
     ("service", "image", "opening"),
     [
-        ("", "{listen: never}", "web runs 1 task"),
-        ("deploy: {replicas: 0}", "{}", "web runs 0 tasks"),
-        ("deploy: {mode: global, restart_policy: {condition: none}}", "{}", "web runs 2 tasks"),
+        ("", "{listen: never}", "web is running 1 task"),
+        ("deploy: {replicas: 0}", "{}", "web is running 0 tasks"),
+        (
+            "deploy: {mode: global, restart_policy: {condition: none}}",
+            "{}",
+            "web is running 2 tasks",
+        ),
         ("deploy: {mode: global-job}", "{exit: 20s}", "web is done"),
         ("deploy: {mode: replicated-job}", "{exit: 20m}", "web is done"),
-        ("deploy: {restart_policy: {condition: on-failure}}", "{exit: 1s}", "web runs 0 tasks"),
+        (
+            "deploy: {restart_policy: {condition: on-failure}}",
+            "{exit: 1s}",
+            "web is running 0 tasks",
+        ),
     ],
 )
 @pytest.mark.slow
@@ -80,7 +88,7 @@ def test_the_run_begins_when_the_stacks_count_as_ready(service, image, opening):
 @pytest.mark.parametrize(
     ("service", "image", "reason"),
     [
-        (NOWHERE, "{}", "web runs 0 of 1 task: web.1 is pending (no suitable node"),
+        (NOWHERE, "{}", "web is running 0 of 1 task: web.1 is pending (no suitable node"),
         ("", "{exit: {after: 1s, code: 3}}", "web"),
         ("deploy: {mode: replicated-job}", "{}", "web is not complete"),
     ],

@@ -136,8 +136,8 @@ def test_clocks_go_wrong_and_are_set_right():
     )
     assert told[1:] == [
         "clock of m1 is set forward by 60m00s",
-        "clock of m2 is set back by 30.0 s and runs 0.1% too fast",
-        "clock of m2 is set forward by 30.0 s and runs at normal speed",
+        "clock of m2 is set back by 30.0 s and is running 0.1% too fast",
+        "clock of m2 is set forward by 30.0 s and is running at normal speed",
         "clock of m1 is set back by 60m00s",
     ]
 

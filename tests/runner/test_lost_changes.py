@@ -82,17 +82,10 @@ def test_the_story_shows_how_the_containers_of_a_lost_update_are_replaced():
     lines = tell_recovery(lose(UPDATE))
     assert "w1 stops web.1 (web:8), which the forced cluster doesn't know" in lines
     assert "w1 starts web.1 (web:7)" in lines
-    assert "all 2 web tasks run" in lines
+    assert "all 2 web tasks are running" in lines
 
 
 def test_the_story_says_that_a_lost_removal_restores_the_service():
     lines = tell_recovery(lose("service rm web"))
     assert "web is back: its removal is lost" in lines
-    assert "all 2 web tasks run" in lines
-
-
-def test_the_story_says_that_a_restored_count_is_only_in_the_records():
-    assert (
-        "web 1 -> 2 tasks in Swarm's records only, as changes are lost "
-        "(Swarm's count includes 1 stopped container)"
-    ) in tell_recovery(lose("service scale -d web=1"))
+    assert "all 2 web tasks are running" in lines

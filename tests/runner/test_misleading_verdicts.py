@@ -48,7 +48,7 @@ def test_a_cleared_update_status_is_not_reported_as_no_update():
     (update,) = run.expectations
     assert update.verdict == "fail"
     assert "a change to web at 30.0 s cleared the update status 'updating'" in update.message
-    assert sum("web 3 -> 4 tasks" in line for line in run.story()) == 1
+    assert sum("web is scaled from 3 to 4" in line for line in run.story()) == 1
 
 
 def test_the_story_shows_a_scale_during_an_update():
@@ -56,6 +56,5 @@ def test_the_story_shows_a_scale_during_an_update():
         "update of web begins",
         "web is scaled from 3 to 4 replicas",
         "update of web continues with the new spec",
-        "web 3 -> 4 tasks",
         "update of web is complete",
     ]

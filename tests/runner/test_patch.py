@@ -174,7 +174,7 @@ def test_a_patch_can_be_locked_replayed_and_forked():
     before = [[record for record in run.trace if record.t_ns < 15 * SECOND] for run in (done, fork)]
     assert before[0] == before[1]
     assert steps(fork, "complete")
-    assert "web 3 -> 4 tasks" in [line.text for line in fork._story_lines()]
+    assert "web is scaled from 3 to 4 replicas" in [line.text for line in fork._story_lines()]
 
 
 def test_random_faults_count_a_patched_manager_as_faulty():

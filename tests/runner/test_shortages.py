@@ -35,7 +35,8 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             f"deploy: {{replicas: 2, {ON_W1}}}",
             LOSE_W1,
             "{}",
-            r"runs 0 of 2 tasks at the end: web.1 is pending \(no suitable node .*; 1 other task ",
+            r"is running 0 of 2 tasks at the end: web.1 is pending \(no suitable node .*; "
+            "1 other task isn't running either",
         ),
         (
             f"deploy: {{mode: global, {ON_W1}}}",
@@ -43,12 +44,12 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             "{}",
             "has no task at the end: no ready, active node ",
         ),
-        ("", "", EXITS, r"runs 0 of 1 task .* the previous task has failed on .*exit \(3\)"),
+        ("", "", EXITS, r"is running 0 of 1 task .* the previous task has failed on .*exit \(3\)"),
         (
             f"deploy: {{mode: global, {ONCE}}}",
             "",
             EXITS,
-            "runs 0 of 2 tasks at the end: web.m1 has failed",
+            "is running 0 of 2 tasks at the end: web.m1 has failed",
         ),
         (f"deploy: {{mode: replicated-job, {ONCE}}}", "", EXITS, "has completed 0 of 1 task "),
         ("healthcheck: {test: x, interval: 1s}", "", "{healthy: never}", r".*\(unhealthy\)"),
@@ -56,8 +57,8 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
             f"deploy: {{{ON_W1}}}",
             "{at: 5s, crash: [m1, w1]}",
             "{}",
-            "runs 0 of 1 task at the end: there is no leader; web.1 is running on w1 according"
-            " to the managers",
+            "is running 0 of 1 task at the end: there is no leader; web.1 is running on w1"
+            " according to the managers",
         ),
     ],
 )

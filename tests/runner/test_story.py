@@ -8,15 +8,17 @@ import pytest
 
 import simswarm
 from simswarm.report.story import Story, format_span
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import create_trace_record
 
 UP = ("", "swarm.up", {"leader": "m1", "term": 1})
 
 
-def told(*records: tuple, start: float = 0.0) -> list[str]:
+def told(*records: tuple, start: float = 0.0, scenario=None) -> list[str]:
     """Sentences about records (node, kind, fields[, seconds]) after the swarm is up."""
-    story = Story()
+    story = Story(scenario)
     for record in (UP, *records):
         node, kind, fields, *at = record
         t = int((at[0] if at else start) * SECOND)
@@ -164,14 +166,6 @@ def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
         ),
         (("m1", "service.spec", {"service": "a", "action": "remove"}), "a is removed"),
         (
-            ("w1", "secret.delivered", {"secret": "pw", "service": "db"}),
-            "secret pw is delivered to w1, for db",
-        ),
-        (
-            ("w1", "secret.removed", {"secret": "pw", "service": "db"}),
-            "secret pw is removed from w1",
-        ),
-        (
             ("m1", "service.update", {"service": "a", "to": "paused", "message": "why"}),
             "update of a is paused: why",
         ),
@@ -199,18 +193,23 @@ def test_many_tasks_make_one_sentence():
     )
     assert lines == [
         "web is deployed: 3 tasks of i",
-        "all 3 web tasks run",
-        "web 3 -> 5 tasks",
-        "all 5 web tasks run",
+        "all 3 web tasks are running",
+        "all 5 web tasks are running",
     ]
 
 
-def test_a_secret_of_several_services_is_reported_with_all_of_them():
+def test_secrets_are_reported_only_with_an_exposure_expectation():
     def handed(node: str, service: str) -> tuple:
         return node, "secret.delivered", {"secret": "pw", "service": service}
 
-    lines = told(handed("w1", "db"), handed("w2", "app"), handed("w3", "app"))
-    assert lines == ["secret pw is delivered to w1, w2, w3, for db, app"]
+    removed = "w1", "secret.removed", {"secret": "pw", "service": "db"}
+    records = handed("w1", "db"), handed("w2", "app"), handed("w3", "app"), removed
+    with_exposure = load_scenario(list_shipped_scenarios()["secrets"])
+    assert told(*records, scenario=with_exposure) == [
+        "secret pw is delivered to w1, w2, w3, for db, app",
+        "secret pw is removed from w1",
+    ]
+    assert told(*records, scenario=with_exposure.model_copy(update={"expect": ()})) == []
 
 
 def test_a_task_that_fails_again_and_again_is_reported_a_limited_number_of_times():
@@ -274,7 +273,7 @@ def test_the_story_of_the_demo():
     assert "   20.3s  m1 loses power" in story
     sentences = [line.split("s  ", 1)[1] for line in story]
     assert "web is scaled from 6 to 12 replicas" in sentences
-    assert "all 12 web tasks run" in sentences
+    assert "all 12 web tasks are running" in sentences
     assert "m1 is back, now follower" in sentences
     assert any(sentence.startswith("no leader for ") for sentence in sentences)
     assert len(story) < 25
@@ -318,7 +317,10 @@ def test_a_permanent_stop_is_reported_once_it_is_certain():
         (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
         (*on("w2", **{"from": "active", "to": "drain"}), 60.0),
     )
-    assert lines[-2:] == ["web 1 -> 0 tasks: the exited task is not restarted", "w2 is drained"]
+    assert lines[-2:] == [
+        "web.1 is not restarted: the restart condition or max_attempts prevents it",
+        "w2 is drained",
+    ]
     again = told(
         task(1, "running"),
         (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
@@ -489,5 +491,5 @@ def test_a_task_whose_container_has_stopped_runs_only_according_to_swarm(kind, f
         ("w1", kind, fields, 1.0),
         (*task(2, "running", assigned="w2"), 2.0),
     )
-    belief = "Swarm believes that all 2 web tasks run, but the container on w1 has stopped"
-    assert lines[-1] == (belief if is_stopped else "all 2 web tasks run")
+    belief = "Swarm believes that all 2 web tasks are running, but the container on w1 has stopped"
+    assert lines[-1] == (belief if is_stopped else "all 2 web tasks are running")

@@ -13,8 +13,8 @@ from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.report.history import RunHistory
+from simswarm.report.links import LINK_KINDS, FaultyLinks
 from simswarm.report.story import describe_disk_problems
-from simswarm.report.viewer.links import FaultyLinks
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
@@ -216,7 +216,7 @@ class Tracks:
                 used, total, growth = map(record.get, ("used", "total", "growth"))
                 since = record.t_ns // MILLISECOND if growth else 0
                 self._update_node(node, memory=MemoryView(used, total, growth, since))
-            case "network.partition" | "network.link" | "network.heal" | "network.routes":
+            case kind if kind in LINK_KINDS:
                 self._links.on_record(record)
                 self._update_links()
 

@@ -36,6 +36,7 @@ from simswarm.scenario.recorded_digest import (
     format_digest_lines,
 )
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
+from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.trace_schema import match_kinds
@@ -223,8 +224,15 @@ class Run:
         return Story(self.scenario).tell(self._records)
 
     def story(self) -> list[str]:
-        """Return the story of the run: its main events, one per line."""
-        return [f"{line.time}  {line.text}" for line in self._story_lines()]
+        """Return the story of the run: its main events, one per line.
+
+        The output of a `docker:` event follows its line, indented and without a time.
+        """
+        story = []
+        for line in self._story_lines():
+            story.append(f"{line.time}  {line.text}")
+            story += map(printable, line.indented_output)
+        return story
 
     def view(
         self,

@@ -48,7 +48,7 @@ def _describe_shortage(view: ClusterView, service: ServiceFacts) -> str:
         is_stuck = service.completed < desired and not running
         return f"{name} has completed {service.completed} of {tasks}" if is_stuck else ""
     running = min(running, service.running)
-    return f"{name} runs {running} of {tasks}" if running < desired else ""
+    return f"{name} is running {running} of {tasks}" if running < desired else ""
 
 
 def _collect_node_causes(trace: Iterable[TraceRecord]) -> dict[str, str]:
@@ -81,8 +81,8 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         if _may_be_forgotten(service, newest):
             parts.append(describe_forgotten_task(service.name))
         if idle[1:]:
-            others = plural(len(idle) - 1, "other task doesn't", "other tasks don't")
-            parts.append(f"{others} run either")
+            others = plural(len(idle) - 1, "other task isn't", "other tasks aren't")
+            parts.append(f"{others} running either")
     elif service.is_per_node and not any(facts.is_eligible(service) for facts in nodes):
         parts.append("no ready, active node satisfies the service's constraints")
     elif service.is_per_node and service.is_job and not service.wanted:

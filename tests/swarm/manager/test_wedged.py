@@ -21,7 +21,7 @@ def test_mgr05_a_leader_whose_writes_reach_too_few_hands_over_and_nothing_is_los
     )
     after = "\n".join(story[told:])
     assert "m2 is leader, term 2" in after
-    assert "web 2 -> 4 tasks" in after
+    assert "all 4 web tasks are running" in after
 
 
 def test_a_wedged_leader_that_does_not_step_down_is_detected(monkeypatch):

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from simswarm.report.story import MILLION, describe_affected_traffic
 from simswarm.swarm.base.trace import TraceRecord
 
+LINK_KINDS = ("network.partition", "network.link", "network.heal", "network.routes")
+"""The kinds of records that change which links are faulty."""
+MILLION = 1_000_000
+"""A probability of 100 %, in parts per million."""
 MAX_NAMES = 5
 """The maximum number of peers to list by name. Longer lists are replaced by a count."""
 _CUT = "can't reach"
@@ -18,6 +21,7 @@ class _LinkFault(NamedTuple):
     scope: str
     peers: dict[str, frozenset[str]]
     """Maps each node to the peers that it reaches over a faulty link."""
+    blocks_raft: bool = True
 
 
 class FaultyLinks:
@@ -28,7 +32,7 @@ class FaultyLinks:
         self._no_route = _LinkFault(_CUT, "", {})
 
     def on_record(self, record: TraceRecord) -> None:
-        """Apply a `network.partition`, `network.link`, `network.heal` or `network.routes`."""
+        """Apply a record of one of the `LINK_KINDS`."""
         if record.kind == "network.routes":
             self._no_route = self._no_route._replace(
                 peers=_map_nodes_to_other_groups(record.get("groups"))
@@ -47,14 +51,24 @@ class FaultyLinks:
                 peers |= {name: sources.union(peers.get(name, ())) for name in targets}
             if (record.get("loss") or 0) < MILLION:
                 effect = "bad links to"
+        is_blocked = effect == _CUT or bool(record.get("hold"))
+        blocks_raft = is_blocked and "raft" in (record.get("only", ()) or ("raft",))
         self._faults[record.get("fault")] = _LinkFault(
-            effect, describe_affected_traffic(record), peers
+            effect, describe_affected_traffic(record), peers, blocks_raft
+        )
+
+    def is_raft_blocked(self, node: str, peer: str) -> bool:
+        """Return True if no Raft message passes between two nodes, in at least one direction."""
+        return node != peer and any(
+            peer in fault.peers.get(node, ()) or node in fault.peers.get(peer, ())
+            for fault in (*self._faults.values(), self._no_route)
+            if fault.blocks_raft
         )
 
     def describe(self, node: str) -> str:
         """Return a description such as `can't reach m2, m3`; empty if no link is faulty."""
         affected: dict[tuple[str, str], set[str]] = {}
-        for effect, scope, peers in (*self._faults.values(), self._no_route):
+        for effect, scope, peers, _ in (*self._faults.values(), self._no_route):
             if others := peers.get(node, frozenset()) - {node}:
                 affected.setdefault((effect, scope), set()).update(others)
         return "; ".join(
@@ -122,6 +136,12 @@ class FaultyLinks:
                     del fault.peers[name]
                 else:
                     fault.peers[name] = others - healed
+
+
+def describe_affected_traffic(record: TraceRecord) -> str:
+    """Return a suffix naming the traffic that a network fault affects, or "" for all traffic."""
+    kinds = record.get("only", ())
+    return f" for {' and '.join(kinds)} traffic" if kinds else ""
 
 
 def _map_nodes_to_other_groups(groups: Sequence[str]) -> dict[str, frozenset[str]]:

@@ -1,0 +1,51 @@
+"""Detects a leader that can't commit, although it hasn't stepped down.
+
+Only the trace is used, so a link that is merely slow or lossy counts as working.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from simswarm.report.history import RunHistory
+from simswarm.report.links import LINK_KINDS, FaultyLinks
+from simswarm.swarm.base.trace import TraceRecord
+
+
+class QuorumTracker:
+    """Tracks which Raft members can acknowledge the entries of a leader."""
+
+    def __init__(self, history: RunHistory) -> None:
+        self._history = history
+        self._links = FaultyLinks()
+        self._observed: set[str] = set()
+        """The members that have reported a role. In a real swarm, a follower may never do so."""
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Process a record, which the history must have processed already."""
+        if record.kind in LINK_KINDS:
+            self._links.on_record(record)
+        elif record.kind == "raft.role":
+            self._observed.add(record.node)
+
+    def explain_stall(self, leader: str, voters: Collection[str]) -> str | None:
+        """Return the reason why a leader can't commit, or None if it can.
+
+        Args:
+            leader: A manager that considers itself the leader.
+            voters: The voters of its group, or nothing if they are unknown. A machine that has
+                joined again is listed twice, but has one vote.
+        """
+        if leader in self._history.outages:
+            return f"{leader} is frozen"
+        votes = sum(self._can_acknowledge(voter, leader) for voter in set(voters))
+        return f"{leader} has no quorum" if voters and 2 * votes <= len(voters) else None
+
+    def _can_acknowledge(self, voter: str, leader: str) -> bool:
+        if voter in self._history.outages or self._links.is_raft_blocked(voter, leader):
+            return False
+        roles = self._history.current_roles
+        if voter not in roles:
+            return voter not in self._observed
+        # A member with a higher term rejects the leader's entries.
+        return leader not in roles or roles[voter].term <= roles[leader].term
