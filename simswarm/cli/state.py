@@ -103,7 +103,8 @@ def get_report_width() -> int | None:
 
 def can_report_unicode() -> bool:
     """Return True if the encoding of the report's stream has all characters."""
-    return (_get_report_stream().encoding or "").lower().startswith("utf")
+    encoding = _get_report_stream().encoding  # None for a stream in memory
+    return encoding is None or encoding.lower().startswith("utf")
 
 
 def _get_report_stream() -> TextIO:

@@ -217,6 +217,9 @@ BEFORE = {
     "node-001": [inject(image={"sleeper:1": {"pull": "20ms"}})],
     **{id: [wait("10s")] for id in (*ids("swarm", 59, 62), *ids("node", 34, 38, 47))},
     "service-001": [import_images],
+    # The failing tasks of this update race with its rollback, which decides the slots that remain.
+    "service-update-047": [inject(image={"sleeper:1": {"start": "250ms"}})],
+    "service-update-049": [inject(image={"sleeper:1": {"start": "500ms"}})],
     "secret-001": [keep_only("services", KEPT)],
     "config-018": [keep_only("services", KEPT), wait("10s")],
     "network-040": [remove("services", "netsvc"), wait("10s")],
@@ -243,7 +246,8 @@ BEFORE = {
     "stack-001": [keep_only("services", KEPT)],
     "stack-015": [remove("services", "ign_a")],
     "node-failures-001": [
-        *(keep_only("services"), inject(pause="w2"), create("services", "spreadme"), wait("3s")),
+        *(keep_only("services"), wait("15s")),  # Some containers run until they are killed.
+        *(inject(pause="w2"), create("services", "spreadme"), wait("3s")),
         *(inject(image={"sleeper:1": {"start": "5s"}}), inject(resume="w2"), wait("1s")),
     ],
     "node-failures-005": [inject(image={"sleeper:1": {"start": "fail"}})],

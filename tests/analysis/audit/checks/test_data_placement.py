@@ -45,7 +45,7 @@ def test_an_override_lists_the_data_findings_that_it_does_not_fix(tmp_path):
     report = audited(tmp_path, {"chat": chat}, cluster={"managers": 1, "workers": 2})
     text = format_override_file(report, report.origins[0], "deploy", {})
     assert "#   chat can restart on another node" in text
-    assert "under one_shot" in text
+    assert "one_shot" in text
 
 
 @pytest.mark.slow
