@@ -8,8 +8,8 @@ from typing import Any
 from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.missing import format_path_segment
 
-_RESULTS = ("x-digest", "x-model-version")
-"""The keys of a locked scenario that describe its run, and are not settings."""
+_BOOKKEEPING = ("x-digest", "x-model-version", "x-inference-limit")
+"""The keys that simswarm adds to a locked scenario, and that are not the user's settings."""
 
 
 def find_different_settings(first: str, second: str) -> list[dict[str, Any]]:
@@ -22,7 +22,7 @@ def find_different_settings(first: str, second: str) -> list[dict[str, Any]]:
         ScenarioErrors: A text isn't valid YAML.
     """
     a, b = (Document(text, "scenario.lock.yaml").data for text in (first, second))
-    return [setting for setting in _compare("", a, b) if setting["path"] not in _RESULTS]
+    return [setting for setting in _compare("", a, b) if setting["path"] not in _BOOKKEEPING]
 
 
 def _compare(path: str, a: Any, b: Any) -> Iterator[dict[str, Any]]:

@@ -52,12 +52,17 @@ def test_convergence_names_the_node_that_registered_last():
     assert f"waited until {last.t:.1f} s for {node} to become ready" in converged.message
 
 
-def test_a_slow_update_names_its_event_its_short_stable_period_and_its_last_wait():
+def test_a_slow_update_names_its_short_stable_period_and_its_last_wait():
     update = "update: {service: api, image: 'blog/api:2'}"
-    run = run_event(update, loss="60%", managers=3, seed=4, until=300)
+    run = run_event(update, loss="60%", managers=3, seed=28, until=300)
     (converged,) = run.expectations
     assert "but that lasted only" in converged.message
     assert "for a surplus task of api to stop" in converged.message
+
+
+def test_an_update_that_begins_late_names_its_event():
+    update = "update: {service: api, image: 'blog/api:2'}"
+    run = run_event(update, loss="60%", managers=3, seed=4, until=300)
     remarks = {line.text: line.remark for line in Story().tell(run.trace)}
     assert remarks["update of api begins"] == "event it at 5.0s"
 

@@ -136,7 +136,7 @@ def test_a_service_that_starts_away_from_an_existing_volume_is_reported():
         messages += [one["message"] for one in found]
     # of two nodes, one isn't that of the data
     (message,) = messages
-    assert re.fullmatch(r"web runs on (m1|w1); its volume data is on (?!\1)(m1|w1)", message)
+    assert re.fullmatch(r"web is running on (m1|w1); its volume data is on (?!\1)(m1|w1)", message)
 
 
 @pytest.mark.parametrize(

@@ -146,3 +146,22 @@ def test_a_shortfall_that_deepens_later_names_its_beginning():
     (result,) = simswarm.run(scenario).expectations
     assert "1 at 13." in result.message
     assert "all violations from 4." in result.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_run_that_counts_failed_requests_continues_while_some_of_them_fail(seed):
+    # The new task is running, so the swarm has converged, but it refuses its share for 30 s.
+    scenario = """
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", ports: ["80:80"], deploy: {replicas: 3}}}}
+images: {"web:1": {listen: 30s}}
+traffic: [{to: web, rate: 5/s}]
+events: [{at: 1s, scale: {web: 4}}]
+expect: [availability: {service: web, failed_requests: 30}]
+"""
+    (found,) = simswarm.run(scenario, seed=seed).expectations
+    (whole,) = simswarm.run(scenario, seed=seed, until="70s").expectations
+    assert (found.verdict, found.measured) == ("fail", whole.measured)

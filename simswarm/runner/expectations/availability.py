@@ -47,6 +47,8 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
 NO_CAPACITY = "no capacity is set, so latency doesn't depend on load"
+RECOVERY_TIME: Duration = 2 * SECOND
+"""The time without a failed request after which a run that counts them may end."""
 
 
 class Measurement(NamedTuple):
@@ -237,6 +239,9 @@ class AvailabilityChecker(AlwaysChecker):
         is_down |= any(
             flow.failures.since is not None or flow.log.has_stalled_request() for flow in flows
         )
+        if self.check.failed_requests is not None:
+            # In a partial outage, the latest request may well have succeeded.
+            is_down |= any(flow.log.has_failed_within(RECOVERY_TIME) for flow in flows)
         if not is_down:
             return None
         return 0 if self.verdict is not None else self.check.max_downtime or 0

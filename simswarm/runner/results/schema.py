@@ -99,15 +99,15 @@ class Impact(TypedDict):
     """
 
     lowest: int
-    """The lowest number of them."""
+    """The lowest number of healthy containers."""
     highest: int
-    """The highest number of them."""
+    """The highest number of healthy containers."""
     seconds_too_few: Seconds
     """The total time with fewer than the desired number."""
     seconds_too_many: Seconds
     """The total time with more than the desired number."""
     nodes_before: dict[str, int]
-    """Their number on each node that had any, when counting began."""
+    """The healthy containers on each node that had any, when counting began."""
     nodes_after: dict[str, int]
     """The same at the end of the run."""
 

@@ -208,6 +208,10 @@ class RequestLog:
         """Count the requests sent from `start` to before `end` that are still in flight."""
         return sum(count for sent, count in self._in_flight.items() if start <= sent < end)
 
+    def has_failed_within(self, period: Duration) -> bool:
+        """Return True if a request has failed that was sent within `period` before the latest."""
+        return bool(self._failed) and self._sent[-1] - self._failed[-1] < period
+
     def has_stalled_request(self) -> bool:
         """Return True if a request has been in flight for longer than the slowest successful one.
 

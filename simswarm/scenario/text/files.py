@@ -57,7 +57,10 @@ def _explain_unreadable_scenario(file: str, reason: str) -> Problem:
     """Return the error for a scenario that can't be read, with a hint at what was meant."""
     if file == "last" or file.endswith(".swrun"):
         reason = f"expected a scenario, but {file} names a run bundle"
-        hint = f"pass a scenario file here; `simswarm run {shlex.quote(file)}` accepts a saved run"
+        hint = (
+            f"`simswarm run {shlex.quote(file)}` accepts a saved run; here, pass its scenario "
+            "file, or scenario.lock.yaml from the bundle, which is a ZIP archive"
+        )
     else:
         hint = _suggest_shipped_scenario(file)
     return Problem("E002", reason, file, 1, 1, hint)
