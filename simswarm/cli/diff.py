@@ -28,6 +28,7 @@ def diff(
     """
     from simswarm.cli.show import format_impact
     from simswarm.runner.results.bundle import compare_bundles
+    from simswarm.scenario.differences import find_different_settings
 
     if last or bundles == ["2"]:
         a, b = open_newest_bundles(2)
@@ -36,7 +37,7 @@ def diff(
     else:
         raise InvalidUsage("diff compares two bundles: simswarm diff A B, or --last")
     with translate_bundle_errors(a, b):
-        comparison = compare_bundles(a, b)
+        comparison = compare_bundles(a, b) | {"settings": find_different_settings(a.lock, b.lock)}
         if state.format == "text":
             _print_comparison(comparison)
             if not comparison["identical"]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
+from textwrap import wrap
 from typing import NamedTuple
 
 from simswarm.report.history import Impact
@@ -107,7 +108,7 @@ def _format_rows(rows: Sequence[tuple[str, Impact]], width: int, symbols: Symbol
         lines = _align([*columns, *nodes])
     else:
         lines = [*_align(columns), *_format_node_rows(["on node", *labels], nodes, width, symbols)]
-    return [*lines, _format_legend("".join(strips), "".join(lines), symbols)]
+    return [*lines, *wrap(_format_legend("".join(strips), "".join(lines), symbols), width)]
 
 
 # ── over time ────────────────────────────────────────────────────────────────────────────────

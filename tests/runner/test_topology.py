@@ -93,6 +93,7 @@ def test_story_and_page_say_which_nodes_a_switch_separates():
     assert [line.text for line in Story().tell(run.trace)][1:] == [
         "the switch core loses power",
         "no route remains between these groups: m1 w1 | m2 | m3",
+        "no leader from here on (m1 has no quorum): nothing can be scheduled",
     ]
     links = FaultyLinks()
     links.on_record(next(record for record in run.trace if record.kind == "network.routes"))

@@ -36,7 +36,6 @@ from typing import TYPE_CHECKING, Annotated, Any
 import msgspec
 
 from simswarm.files.userfiles import open_file, read_gzip_lines, replace_atomically
-from simswarm.scenario.differences import find_different_settings
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.trace import TraceRecord, create_trace_record
 from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
@@ -365,7 +364,6 @@ def compare_bundles(a: Bundle, b: Bundle) -> Json:
     failed = [_count_failed_requests(run) for run in (first, second)]
     comparison: Json = {
         "digests": [first.get("digest"), second.get("digest")],
-        "settings": find_different_settings(a.lock, b.lock),
         "first_difference": find_first_difference(a, b),
         "verdicts": [first.get("verdict"), second.get("verdict")],
         "simulated_seconds": [first.get("simulated_seconds"), second.get("simulated_seconds")],

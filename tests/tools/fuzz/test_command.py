@@ -15,7 +15,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:b28651aabbb8e22800012f655e1e57874c2e50e817e19206cb0bf589b080eae1"
+DIGEST = "sha256:fe0f6b5f5955085210eb0ba72f5e14944ba719725cf938746b0042e1aba4b01d"
 STORY = Path(__file__).with_name("control-plane.txt")
 
 
