@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from simswarm.files.yamltext import Document
-from simswarm.scenario.loading.missing import format_path_segment
+from simswarm.scenario.text.settings import format_path_segment
 
 _BOOKKEEPING = ("x-digest", "x-model-version", "x-inference-limit")
 """The keys that simswarm adds to a locked scenario, and that are not the user's settings."""

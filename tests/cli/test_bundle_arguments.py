@@ -45,7 +45,7 @@ def test_trace_prints_the_records_of_every_given_node(capsys):
     assert run(["trace", "a.swrun", "--node", "w9", "--node", "m1"]) == 2
 
 
-@pytest.mark.parametrize("line", ["sweep a.swrun", "check last"])
+@pytest.mark.parametrize("line", ["sweep a.swrun", "sweep last"])
 def test_a_bundle_in_place_of_a_scenario_is_explained(line, capsys):
     assert run(line.split()) == 2
     assert f"simswarm run {line.split()[1]}" in capsys.readouterr().err

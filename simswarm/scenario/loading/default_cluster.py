@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from simswarm.scenario.grammar.quantities import BILLION, LARGEST
-from simswarm.scenario.loading.missing import Setting, format_path_segment
+from simswarm.scenario.loading.missing import Setting
 from simswarm.scenario.loading.node_traits import (
     NODE_COUNTS,
     SPREAD,
@@ -31,6 +31,7 @@ from simswarm.scenario.loading.node_traits import (
 from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.cluster import MAX_GENERIC_COUNT
 from simswarm.scenario.model.machines import DEFAULT_CPUS, DEFAULT_MEMORY
+from simswarm.scenario.text.settings import format_path_segment
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.constraints import Subject, node_matches, parse

@@ -18,6 +18,7 @@ from simswarm.scenario.loading.externals import list_available_resources, list_r
 from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.text.settings import format_path_segment
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Constraint, parse
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -148,8 +149,3 @@ def list_job_duration_settings(
         name = entries.get(shorten_image_name(image), image)
         if scenario.image(name).exit is None and scenario.image(name).job is None:
             yield Setting(f"images[{json.dumps(name)}].job", JOB_TIME, f"{spec.name} is a job")
-
-
-def format_path_segment(key: str) -> str:
-    """Format a key as a segment of a `--set` path: `.key`, or `["a.b"]` if it contains a dot."""
-    return f'["{key}"]' if "." in key else f".{key}"

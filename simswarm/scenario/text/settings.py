@@ -65,6 +65,11 @@ def parse_setting(text: str) -> tuple[str, Any]:
         ) from None
 
 
+def format_path_segment(key: str) -> str:
+    """Format a key as a segment of a `--set` path: `.key`, or `["a.b"]` if it contains a dot."""
+    return f'["{key}"]' if "." in key else f".{key}"
+
+
 def split_path(path: str) -> list[str]:
     """Split a path into keys and indexes."""
     segments: list[str] = []
