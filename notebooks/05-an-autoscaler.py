@@ -152,6 +152,13 @@ for call in crashed.trace.records("call"):
         print(f"{call.t:.0f} s: {call.get('error') or 'scaled'}")
 
 # %% [markdown]
+# Step through such a crash below. This run has no clients, so that it shows only the election and the command.
+
+# %%
+events = [{"at": "44s", "crash": "leader"}, {"at": "45s", "docker": "service scale --detach web=4"}]
+simswarm.run(SCENARIO, seed=1, set={"events": events}).view(at="45s")
+
+# %% [markdown]
 # ## Exercises
 #
 # 1. Halve the number of slow requests: change `PERIOD`.

@@ -158,7 +158,8 @@ def test_a_link_shows_the_managers_view_beside_the_real_state_whatever_was_shown
     assert tab.locator(".node.off .gone").count() == 1
     assert "No leader. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
     assert "no suitable node" in tab.inner_text(".queue")
-    assert tab.locator("footer .lane.service .label").first.inner_text().startswith("web")
+    lanes = tab.locator("footer .lane.service .label").all_inner_texts()
+    assert {lane.split()[0] for lane in lanes} == {"gpu", "web"}
     assert "missing" in tab.inner_text("footer")
     text = tab.inner_text("body")
     press(tab, "End")
@@ -269,7 +270,7 @@ def test_a_laptop_shows_the_failure_of_a_zone_without_scrolling(visit):
     assert tab.locator(".node.off .zone").all_inner_texts() == ["zone a"] * 4
     for part in (".nodes > li:last-child", ".queue"):
         expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
-    assert "0 to 6" in tab.inner_text(".lane.tall")
+    assert "0 to 6" in tab.locator(".lane.tall", has_text="web").inner_text()
 
 
 def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
