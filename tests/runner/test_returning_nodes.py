@@ -83,4 +83,6 @@ def test_the_verdict_and_the_note_name_the_node_that_a_global_service_has_left()
     remark = "web has no running task on w2"
     assert result.verdict == "pass"
     assert remark in result.message
-    assert any(note.startswith("web is running ") and "w2" in note for note in done.result["warnings"])
+    assert any(
+        note.startswith("web is running ") and "w2" in note for note in done.result["warnings"]
+    )
