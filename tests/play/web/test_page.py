@@ -412,7 +412,7 @@ def test_a_reload_keeps_the_tab_and_the_unsent_input(tab, server):
 
 @slow
 def test_many_tasks_leave_the_buttons_in_view(tab, server):
-    server.run(f"{SWARM}\ndocker service create -d --name web --replicas 150 nginx; sleep 5")
+    server.run(f"{SWARM}\ndocker service create -d --name web --replicas 150 nginx; sleep 20")
     tab.goto(server.url)
     expect(tab.locator("#summary")).to_contain_text("150 tasks running")
     expect(button(tab, "Crash node1")).to_be_in_viewport(ratio=0.95)
