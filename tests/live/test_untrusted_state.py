@@ -67,6 +67,17 @@ def wait_until(ready: Callable[[], bool]) -> None:
         time.sleep(0.05)
 
 
+def has_exited(pid: int) -> bool:
+    """Return True if a process is gone, or the kernel is tearing it down.
+
+    An exiting process loses its command line a few milliseconds before it becomes a zombie.
+    """
+    with suppress(FileNotFoundError, ProcessLookupError):
+        if not Path(f"/proc/{pid}/cmdline").read_bytes():
+            return True
+    return not is_running(pid)
+
+
 def edit(folder: Path, **changes: Any) -> None:
     file = folder / "swarm.json"
     file.write_text(json.dumps(json.loads(file.read_text()) | changes))
@@ -173,7 +184,7 @@ def test_nodes_are_found_however_the_directory_is_spelled(up: Any) -> None:
     Path("alias").symlink_to("state")
     pid = up("--dir", "inner/../state")
     assert simswarm(["live", "down", "--dir", "alias"]) == 0
-    assert not is_running(pid)
+    assert has_exited(pid)
 
 
 @pytest.mark.slow
@@ -189,7 +200,7 @@ def test_a_renamed_swarm_is_kept_up_and_taken_down(up: Any, project: Path) -> No
     processes = [*state.processes(), *find_watchdog_processes(state.load().label)]
     try:
         assert simswarm(["live", "down", "--name", "other"]) == 0
-        assert [is_running(process) for process in processes] == [False, False]
+        assert [has_exited(process) for process in processes] == [True, True]
     finally:
         for one in filter(is_running, processes):
             with suppress(ProcessLookupError):
