@@ -16,7 +16,7 @@ import typer
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
     can_report_unicode,
-    get_report_width,
+    get_table_width,
     print_detail,
     print_json,
     print_outcomes,
@@ -107,7 +107,7 @@ def print_impact(run: Run) -> None:
 def format_impact(runs: Mapping[str, tuple[Mapping[str, Any], Iterable[TraceRecord]]]) -> list[str]:
     """Return the indented table of services, given the result and trace of each labelled run."""
     from simswarm.report.history import RunHistory
-    from simswarm.report.impact import ASCII, MAX_WIDTH, UNICODE, format_impact_table
+    from simswarm.report.impact import ASCII, UNICODE, format_impact_table
 
     impacts = {}
     for label, (result, records) in runs.items():
@@ -116,7 +116,7 @@ def format_impact(runs: Mapping[str, tuple[Mapping[str, Any], Iterable[TraceReco
         listed = result.get("impact", ())
         impacts[label] = {name: measured[name] for name in measured if name in listed}
     indent = "  "
-    width = min(get_report_width() or MAX_WIDTH, MAX_WIDTH) - len(indent)
+    width = get_table_width() - len(indent)
     symbols = UNICODE if can_report_unicode() else ASCII
     return [indent + line for line in format_impact_table(impacts, width=width, symbols=symbols)]
 

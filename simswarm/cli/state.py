@@ -22,6 +22,8 @@ FORMATS: tuple[Format, ...] = get_args(Format)
 PIPELINE_FORMATS = ("junit", "github")
 MIN_WIDTH = 40
 """The minimum width to which reports are wrapped, in columns."""
+MAX_TABLE_WIDTH = 100
+"""The width of tables in a wider terminal, and in a file or a pipe, in columns."""
 
 
 class State:
@@ -99,6 +101,11 @@ def get_report_width() -> int | None:
             return None
     # A terminal whose size was never set reports 0.
     return max(columns, MIN_WIDTH) if columns else None
+
+
+def get_table_width() -> int:
+    """Return the number of columns that a table in the report should fit."""
+    return min(get_report_width() or MAX_TABLE_WIDTH, MAX_TABLE_WIDTH)
 
 
 def can_report_unicode() -> bool:

@@ -19,7 +19,6 @@ from simswarm.report.viewer.tracks import natural_sort_key
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.words import plural
 
-MAX_WIDTH = 100
 MAX_SERVICES = 8
 """With more services, the table leaves out those that were not affected."""
 _STRIP_WIDTH = 32

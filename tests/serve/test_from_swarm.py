@@ -65,6 +65,17 @@ def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
     assert "v-{{.Task.Slot}}" in [mount.get("Source") for mount in container["Mounts"]]
 
 
+def copy_served_swarm(tmp_path, monkeypatch):
+    """Serve `real.yaml` for 45 s, write its copy beside it, and return the snapshot."""
+    with served(tmp_path / "real.yaml") as server:
+        server.advance("45s")
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        snapshot = read_swarm(None)
+    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
+        (tmp_path / name).write_bytes(content)
+    return snapshot
+
+
 @pytest.mark.slow
 def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, monkeypatch):
     stack = "services: {a: {image: 'a:1', environment: {V: %s}, deploy: {replicas: 2}}}"
@@ -73,12 +84,7 @@ def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, 
     head = "simswarm: 1\ncluster: {managers: 1, workers: 3}\nseed: 7\n"
     events = "events: [{at: 0s, crash: w1}, {at: 0s, drain: w2}, {at: 30s, deploy: {s: old.yml}}]"
     (tmp_path / "real.yaml").write_text(head + events)
-    with served(tmp_path / "real.yaml") as server:
-        server.advance("45s")
-        monkeypatch.setenv("DOCKER_HOST", server.host())
-        snapshot = read_swarm(None)
-    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
-        (tmp_path / name).write_bytes(content)
+    snapshot = copy_served_swarm(tmp_path, monkeypatch)
     hosts = {node["ID"]: node["Description"]["Hostname"] for node in snapshot.nodes}
 
     def deployed(file):
@@ -158,11 +164,6 @@ stack:
     web: {image: "app:1"}
     migrate: {image: "app:1", deploy: {restart_policy: {condition: on-failure}}}
 one_shot: [migrate]""")
-    with served(tmp_path / "real.yaml") as server:
-        server.advance("45s")
-        monkeypatch.setenv("DOCKER_HOST", server.host())
-        snapshot = read_swarm(None)
-    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
-        (tmp_path / name).write_bytes(content)
+    copy_served_swarm(tmp_path, monkeypatch)
     expect = [{"converged": {"within": "30s"}}]
     assert simswarm.run(tmp_path / "scenario.yaml", set={"expect": expect}).verdict == "pass"
