@@ -454,13 +454,14 @@ class WriteAheadLog:
         self._next_index = snapshot.index + 1
         if deferred is not None:
             payloads, last_entries = deferred.payloads, tuple(deferred.last_entries)
-            self._hard = deferred.hard or self._hard
         self._chain = 0
         self._heads.clear()
         records = [self._start_new_segment(self._next_index, starts=True)]
         if payloads:
             records.append(self._encrypt_batch(payloads))
         if deferred is not None:
+            # Only now: the header has the state before the batch, which may span several terms.
+            self._hard = deferred.hard or self._hard
             self._next_index += deferred.entries
         token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         plaintext = (codec.encode_log_start(snapshot.index, snapshot.term), *payloads)
