@@ -134,7 +134,6 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     The output includes the faults that are necessary for the failure.
     """
     from simswarm.cli import show
-    from simswarm.hunt.result import HuntRun
 
     finished_run = rerun_counterexample(counterexample, path)
     page = None if path is None else save_page(finished_run, path)
@@ -143,15 +142,7 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
         print_detail(line)
     print_detail()
     show.print_run_story(finished_run._story_lines())
-    if isinstance(finished_run, HuntRun):
-        from simswarm.report.viewer.narrative import Transcript, narrate
-        from simswarm.report.viewer.raft_trace import extract_raft_steps
-
-        # Only the recording has the full trace, with every message.
-        transcript = Transcript(extract_raft_steps(finished_run._recording().records))
-        steps = narrate(transcript, finished_run.outcome.entry, finished_run.outcome.values)
-        for line in ("steps of the Raft members", *steps, ""):
-            print_detail(line, wrap=False)
+    show.print_last_state(finished_run, is_brief=False)
     show.print_verdicts(finished_run)
     outcome = f"{counterexample.necessary.count(True)} of them necessary"
     if counterexample.reached_limit == "time":

@@ -82,6 +82,7 @@ def _print_report(finished_run: Run) -> None:
 
     if state.format == "text":
         show.print_run_story(finished_run._story_lines())
+        show.print_last_state(finished_run)
         show.print_verdicts(finished_run)
 
 

@@ -533,6 +533,7 @@ def save_and_report_run(
         show.print_run_story(lines, find_lines_to_predict(lines, finished_run._records))
     else:
         show.print_run_story(lines)
+    show.print_last_state(finished_run)
     show.print_impact(finished_run)
     show.print_checks(finished_run)
     show.print_footer(finished_run, suggestion)

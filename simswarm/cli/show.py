@@ -98,6 +98,16 @@ def print_run_story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
     print_detail()
 
 
+def print_last_state(run: Run, *, is_brief: bool = True) -> None:
+    """Print the last steps and the final state of the Raft members, if a hunt's run has failed."""
+    if state.quiet or run.scenario.hunt is None or run.verdict != "fail":
+        return
+    from simswarm.hunt.result import HuntRun
+
+    if isinstance(run, HuntRun):
+        print_detail(*run.describe_last_state(is_brief=is_brief), "", wrap=False)
+
+
 def print_impact(run: Run) -> None:
     """Print the table of a run's services: their healthy containers over time, and their nodes."""
     if not state.quiet and (lines := format_impact({"": (run.result, run._records)})):

@@ -80,6 +80,8 @@ def shrink(
     print_status(f"  {counterexample.message}")
     for line in format_necessity(counterexample):
         print_status(line)
+    if scenario.hunt is not None and not state.quiet:
+        _print_last_state(counterexample)
     print_status(
         f"{plural(counterexample.original_count, 'fault or event', 'faults and events')} "
         "initially, "
@@ -98,6 +100,15 @@ def shrink(
     elif out is not None:
         raise InvalidUsage(f"the scenario was printed, but not saved as {out}")
     raise typer.Exit(OK)
+
+
+def _print_last_state(counterexample: Counterexample) -> None:
+    """Print the state in which a managers-only run fails. Only the scenario goes to stdout."""
+    from simswarm.hunt.result import perform
+    from simswarm.scenario.loading.load import resolve_scenario
+
+    finished_run = perform(resolve_scenario(counterexample.text, None))
+    print_status(*finished_run.describe_last_requests(), *finished_run.describe_last_state())
 
 
 def _refuse_overwriting_user_file(out: Path, opened: Bundle) -> None:

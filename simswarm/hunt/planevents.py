@@ -227,13 +227,8 @@ def event_to_faults(event: Event, plan: Plan, at: int) -> tuple[Fault, ...]:
             return tuple(
                 faults.Reset(at, name, half_open) for name in compiler.resolve_targets(target)
             )
-        case actions.Replay(message=message, delay=delay):
-            share = (
-                HUNDRED_PERCENT
-                if action.share is None
-                else _convert_unit_exactly(action.share, PERCENT, "share")
-            )
-            return (faults.Replay(at, span, message, milliseconds(delay, "delay"), share),)
+        case actions.Replay():
+            return tuple(compiler.compile_replay(action))
         case actions.DiskFault():
             return tuple(compiler.compile_disk_fault(action))
         case actions.ClockFault():
@@ -384,6 +379,14 @@ class _FaultCompiler:
                     yield faults.Isolate(self._at, self._span, target, "in")
                 else:
                     yield faults.Link(self._at, self._span, source, target, **keys)
+
+    def compile_replay(self, replay: actions.Replay) -> Iterator[Fault]:
+        delay = milliseconds(replay.delay, "delay")
+        share = HUNDRED_PERCENT
+        if replay.share is not None:
+            share = _convert_unit_exactly(replay.share, PERCENT, "share")
+        for name in self.resolve_targets_or_any(replay.target or (Group.ALL,)):
+            yield faults.Replay(self._at, self._span, replay.message, delay, share, name)
 
     def compile_disk_fault(self, disk: actions.DiskFault) -> Iterator[Fault]:
         _reject_unsupported_keys(disk, "target", "slow", "full", "error")

@@ -68,10 +68,10 @@ from simswarm.swarm.base.values import Value, replace
 HUNT = "x-hunt"
 NETWORKS = ("perfect", "lan")
 """The network profiles that ordinary scenarios also support, with the same meaning."""
-IN_CLUSTER = ("members", "tick", "election_ticks", "pre_vote", "check_quorum")
+IN_CLUSTER = ("members", "tick", "election_ticks", "heartbeat_ticks", "pre_vote", "check_quorum")
 """The fields of a plan that are stored under the `cluster` key."""
 SETTABLE = ("managers", "workers", "network", "raft")
-RAFT = ("tick", "election_tick", "pre_vote", "check_quorum")
+RAFT = ("tick", "election_tick", "heartbeat_tick", "pre_vote", "check_quorum")
 SWARM_ONLY = ("stack", "images", "traffic", "nemesis", "expect", "sweep", "until")
 """The scenario keys that a managers-only hunt doesn't support."""
 
@@ -129,6 +129,8 @@ def _build_hunt_section(plan: Plan) -> dict[str, Any]:
 def _build_cluster_section(plan: Plan) -> dict[str, Any]:
     raft: dict[str, Any] = {"tick": format_milliseconds(plan.tick)}
     raft["election_tick"] = plan.election_ticks
+    if plan.heartbeat_ticks > 1:
+        raft["heartbeat_tick"] = plan.heartbeat_ticks
     if plan.pre_vote:
         raft["pre_vote"] = True
     if not plan.check_quorum:
@@ -334,6 +336,7 @@ class _FindingReader:
             "members": scenario.cluster.managers,
             "tick": tick,
             "election_ticks": raft.election_tick,
+            "heartbeat_ticks": raft.heartbeat_tick,
             "pre_vote": raft.pre_vote,
             "check_quorum": raft.check_quorum,
             "network": profile if profile in NETWORKS else NETWORKS[0],

@@ -16,22 +16,31 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
+from heapq import merge
+from operator import attrgetter
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.planfile import Finding, locate_faults, scenario_to_finding, write
 from simswarm.hunt.raft.missed_faults import explain_late_fault
+from simswarm.hunt.raft.operator import fold_requests
 from simswarm.hunt.raft.run import (
     NOT_RECOVERABLE,
     PASSED,
     UNCHECKED,
     UNKNOWN,
     VIOLATED,
+    OracleSet,
     Outcome,
     play,
 )
+from simswarm.hunt.raft.user_invariant import InvariantFunction
+from simswarm.report.story import Line
 from simswarm.report.viewer import Recording
+from simswarm.report.viewer.narrative import Transcript, find_last_decisive_steps, narrate
+from simswarm.report.viewer.raft_trace import extract_raft_steps
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
@@ -50,6 +59,7 @@ from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
 
@@ -60,14 +70,22 @@ VERDICTS: dict[str, Verdict] = {
     UNKNOWN: "undecided",
     UNCHECKED: "undecided",
 }
+MAX_REQUESTS = 5
+"""The number of the operator's requests that a report without a story lists."""
 
 
 class HuntRun(Run):
     """The result and trace of one Raft-only fuzzing run."""
 
     def __init__(
-        self, scenario: Scenario, finding: Finding, outcome: Outcome, wall_seconds: float
+        self,
+        scenario: Scenario,
+        finding: Finding,
+        outcome: Outcome,
+        wall_seconds: float,
+        checks: OracleSet = "all",
     ) -> None:
+        self._checks = checks
         self.finding = finding
         self.outcome = outcome
         invariants = _build_invariants(outcome)
@@ -84,11 +102,72 @@ class HuntRun(Run):
             remarks=remarks,
         )
 
-    def _recording(self) -> Recording:
-        """Rerun the hunt with every message traced, and return the data for the HTML viewer."""
+    @cached_property
+    def _fully_traced(self) -> Outcome:
+        """The outcome of a rerun that traces every message, and ends at the same step.
+
+        If the rerun differs, as when a test's patch of Raft has state, it is the first outcome.
+        """
+        outcome = self.outcome
+        if self.scenario.x_trace == "full":
+            return outcome
         with planted(self.finding.mutant):
-            again = play(self.finding.plan, keep_trace=True, digest=False, level="full")
-        return replace(super()._recording(), records=again.records)
+            again = play(
+                self.finding.plan,
+                keep_trace=True,
+                oracles=self._checks,
+                level="full",
+                # The user's invariant may have state, so it must not see a second run.
+                last_step=outcome.steps if outcome.is_ended_by_user else None,
+            )
+        return again if again.digest == outcome.digest else outcome
+
+    def _recording(self) -> Recording:
+        """Return the data for the HTML viewer, with every message."""
+        return replace(super()._recording(), records=self._fully_traced.records)
+
+    def with_full_trace(self) -> HuntRun:
+        """Return this run with every message in its trace, so that its bundle needs no rerun."""
+        scenario = self.scenario.model_copy(update={"x_trace": "full"})
+        outcome = replace(self.outcome, records=self._fully_traced.records)
+        wall_seconds = self.result["timing"]["wall_seconds"]
+        return HuntRun(scenario, self.finding, outcome, wall_seconds, self._checks)
+
+    def _story_lines(self) -> list[Line]:
+        """Return the lines of the story, including the operator's requests."""
+        # A request comes before its effects, which may have the same time.
+        return list(merge(self._tell_requests(), super()._story_lines(), key=attrgetter("t")))
+
+    def _tell_requests(self) -> list[Line]:
+        # The operator repeats a request within about one election timeout.
+        max_gap = 2 * self.finding.plan.max_election_timeout * MILLISECOND
+        folded = fold_requests(self.outcome.requests, max_gap)
+        return [Line(t, text, digits=3) for t, text in folded]
+
+    def describe_last_requests(self) -> list[str]:
+        """Return lines with the operator's last requests, for a report that has no story."""
+        lines = [f"  {line.time}  {line.text}" for line in self._tell_requests()[-MAX_REQUESTS:]]
+        return ["last requests of the operator", *lines] if lines else []
+
+    def describe_last_state(self, *, is_brief: bool = True) -> list[str]:
+        """Return lines that describe the last steps, and the state in which the run ended.
+
+        Args:
+            is_brief: False to add the earlier steps that may explain the violation.
+        """
+        outcome = self.outcome
+        state = outcome.last_state
+        recording = self._recording()
+        heading = "last steps of the Raft members" if is_brief else "steps of the Raft members"
+        if not recording.has_raft_steps:
+            heading = "the messages can't be shown, because a second run of the scenario differs"
+        steps = extract_raft_steps(recording.records)
+        highlights = find_last_decisive_steps(steps)
+        transcript = Transcript(steps, state.details, highlights, final_states=state.members)
+        lines = [heading, *narrate(transcript, outcome.entry, outcome.values, is_brief=is_brief)]
+        if state.response is not None:
+            lines.append(f"last response to a client: {state.response}")
+        return lines
 
     def lock(self) -> str:
         """Return the text of a scenario file that reproduces the run."""
@@ -106,7 +185,12 @@ class HuntRun(Run):
 
 
 def perform(
-    scenario: Scenario, seed: int | None = None, record_steps: tuple[int, int] | None = None
+    scenario: Scenario,
+    seed: int | None = None,
+    record_steps: tuple[int, int] | None = None,
+    *,
+    checks: OracleSet = "all",
+    invariant: InvariantFunction | None = None,
 ) -> HuntRun:
     """Run a scenario of the Raft-only fuzzer, and return the result with its trace.
 
@@ -116,6 +200,8 @@ def perform(
         scenario: A scenario with an `x-hunt` section.
         seed: Overrides the scenario's seed.
         record_steps: The first and last step to record in detail, for comparing two runs.
+        checks: The built-in checks to run.
+        invariant: A further check, which is called after every step.
 
     Raises:
         ScenarioErrors: The scenario is invalid; the exception lists all errors.
@@ -126,9 +212,14 @@ def perform(
     began = time.perf_counter()
     with planted(finding.mutant):
         outcome = play(
-            finding.plan, keep_trace=True, record_steps=record_steps, level=scenario.x_trace
+            finding.plan,
+            keep_trace=True,
+            oracles=checks,
+            invariant=invariant,
+            record_steps=record_steps,
+            level=scenario.x_trace,
         )
-    return HuntRun(scenario, finding, outcome, time.perf_counter() - began)
+    return HuntRun(scenario, finding, outcome, time.perf_counter() - began, checks)
 
 
 # ── the result ───────────────────────────────────────────────────────────────────────────────

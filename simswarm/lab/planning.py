@@ -15,7 +15,7 @@ import msgspec
 
 from simswarm.hunt.planfile import format_fault, read
 from simswarm.hunt.raft.chooser import PlanChooser
-from simswarm.hunt.raft.draw import generate_plan
+from simswarm.hunt.raft.draw import generate_sparse_plan
 from simswarm.hunt.raft.plan import (
     ANY,
     BadClock,
@@ -107,7 +107,7 @@ def _extend_workload(plan: Plan, commands: int, options: PlanOptions) -> Plan:
 
 
 def _draw_plan(seed: int, options: PlanOptions) -> Plan:
-    plan = fit(generate_plan(seed, options.profile), options)
+    plan = fit(generate_sparse_plan(seed, options.profile), options)
     sequences = SEQUENCES if options.members > 1 else SINGLE_MEMBER_SEQUENCES
     turn = seed % (len(sequences) + MIXED_PLANS)
     if options.profile != "swarm":

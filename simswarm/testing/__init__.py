@@ -5,8 +5,8 @@
 Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 
 Reading order: `plugin` (the fixtures), `cluster` (a swarm that a test controls), `failures` (the
-report of a failed test), `drawn_faults`, `strategies`, `raft_examples` and `machine` (hypothesis).
-`docker_swarm` is a swarm behind the Engine API.
+report of a failed test), `drawn_faults`, `strategies`, `raft_examples`, `raft_failures` and
+`machine` (hypothesis). `docker_swarm` is a swarm behind the Engine API.
 """
 
 from typing import TYPE_CHECKING, Any

@@ -2,7 +2,7 @@
 
     falsifying scenario  .simswarm/failures/test_web-3e1d.swarm.yaml
     again                simswarm run .simswarm/failures/test_web-3e1d.swarm.yaml
-    look                 simswarm replay .simswarm/failures/test_web-3e1d.swrun
+    look                 simswarm view .simswarm/failures/test_web-3e1d.swrun
 
 Every run in a test is registered here. Of a Hypothesis test, only the runs of the newest example
 are kept: that is the one that failed, because Hypothesis runs its smallest example last.
@@ -28,7 +28,7 @@ from warnings import catch_warnings
 
 from simswarm.swarm.base.errors import PrivateFileWarning, SimswarmError
 from simswarm.swarm.base.printable import printable
-from simswarm.swarm.model.strategies import StrategyFunction, get_function_name
+from simswarm.swarm.model.strategies import StrategyFunction
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
@@ -174,8 +174,6 @@ class SavedRun(NamedTuple):
     remark: str = ""
     warnings: Sequence[str] = ()
     """The warnings to show, such as those about private files included in the saved files."""
-    options: str = ""
-    """The options that a replay needs, with a leading space."""
 
     def lines(self) -> list[str]:
         """Return the lines of the failure report that list the saved files and replay commands."""
@@ -185,7 +183,7 @@ class SavedRun(NamedTuple):
         ]
         if self.bundle is not None:
             bundle = make_relative_to_cwd(self.bundle)
-            lines.append(f"look                 simswarm replay {bundle}{self.options}")
+            lines.append(f"look                 simswarm view {shlex.quote(bundle)}")
         if self.remark:
             lines.append(f"note                 {self.remark}")
         return lines + [f"warning              {printable(warning)}" for warning in self.warnings]
@@ -208,12 +206,18 @@ def save_run(source: Source, folder: Path, test: str, command: str, *, by_check:
     scenario = folder / f"{name}{SUFFIX}"
     write_file(scenario, text)
     strategy = source.strategy
-    saved = _replay_and_save(
-        scenario, folder / f"{name}.swrun", command, strategy, by_check=by_check
-    )
+    bundle = folder / f"{name}.swrun"
+    final_run = getattr(source, "final_run", None)
+    if final_run is None:
+        saved = _replay_and_save(scenario, bundle, command, strategy, by_check=by_check)
+    else:  # A replay would lack the test's own invariant and choice of checks.
+        again = _format_run_command(scenario) if by_check else command
+        saved = SavedRun(scenario, save_bundle(final_run, bundle), again)
+    if getattr(source, "needs_test_code", False):
+        remark = "`simswarm run` can't repeat the failure, because it needs the test's code"
+        saved = saved._replace(again=command, remark=remark)
     if strategy is not None:  # Only the test itself has the function.
-        options = f" --strategy FILE:{get_function_name(strategy)}"
-        saved = saved._replace(again=command, options=options)
+        saved = saved._replace(again=command)
     return saved._replace(warnings=source.file_warnings)
 
 
@@ -226,12 +230,16 @@ def save_bundle(finished_run: Run, path: Path) -> Path:
         return finished_run.save(path)
 
 
+def _format_run_command(scenario: Path) -> str:
+    return f"simswarm run {shlex.quote(make_relative_to_cwd(scenario))}"
+
+
 def _replay_and_save(
     scenario: Path, bundle: Path, command: str, strategy: StrategyFunction | None, *, by_check: bool
 ) -> SavedRun:
     from simswarm.api import run
 
-    again = f"simswarm run {shlex.quote(make_relative_to_cwd(scenario))}"
+    again = _format_run_command(scenario)
     try:
         finished_run = run(scenario, strategy=strategy, shares_objects=False)
         save_bundle(finished_run, bundle)

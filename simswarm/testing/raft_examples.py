@@ -1,12 +1,12 @@
 """A Hypothesis strategy for managers-only runs: a Raft group with clients and faults.
 
-    seed ──generate_plan──> RaftExample ──simulate──> Run, or a violation ──shrink──> RaftExample
+    seed ──generate_plan──> RaftExample ──simulate──> Run, or a failure, which is shrunk
 
 Hypothesis draws only a seed, from which the fuzzer of `simswarm hunt` generates the whole run. If
 Hypothesis draws each choice itself, it favors small and similar runs, which miss many bugs. A seed
 has no structure to simplify, so failures are minimized by the hunt's shrinker.
 
-`simulate` is in `strategies.py`.
+`simulate` is in `strategies.py`, and shrinking in `raft_failures.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from simswarm.hunt import mutants
 from simswarm.hunt.planfile import Finding, build_scenario_data, write
 from simswarm.hunt.raft.draw import MAX_SEED, generate_plan
 from simswarm.hunt.raft.plan import MAX_MEMBERS
-from simswarm.hunt.target import shrink_finding
+from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import InvalidSpec
@@ -28,19 +28,29 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 from simswarm.testing.arguments import list_sizes
 
+_NEEDS_TEST_CODE = "# `simswarm run` can't repeat the failure, because it needs the test's code.\n"
+
 
 class RaftExample:
     """A managers-only run that `raft_runs` has generated."""
 
     file_warnings: tuple[str, ...] = ()
 
-    def __init__(self, finding: Finding) -> None:
+    def __init__(self, finding: Finding, sizes: Sequence[int] | None = None) -> None:
         self.finding = finding
+        """The plan and the planted bug. Shrinking replaces them, so that a test sees the result."""
+        self.sizes = sizes
+        """The numbers of managers that a shrunk example may have; None allows all."""
+        self.is_shrunk = False
+        self.needs_test_code = False
+        """True if the scenario doesn't show the test's failure without the test."""
+        self.final_run: Run | None = None
+        """The run that the failing test has seen, with a full trace."""
 
     @property
     def text(self) -> str:
         """The scenario's text, as in a file."""
-        return write(self.finding)
+        return self._write(self.finding)
 
     def load(self) -> Scenario:
         """Return the scenario. Parsing its text instead would slow down a test by a third."""
@@ -52,16 +62,15 @@ class RaftExample:
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the YAML source of the scenario to save when a test fails."""
-        return write(replace(self.finding, name=name))
+        return self._write(replace(self.finding, name=name))
 
-    def with_seed(self, seed: int) -> RaftExample:
-        """Return an example with the same faults, but other latencies and election timeouts."""
-        return RaftExample(replace(self.finding, plan=replace(self.finding.plan, seed=seed)))
+    def _write(self, finding: Finding) -> str:
+        return (_NEEDS_TEST_CODE if self.needs_test_code else "") + write(finding)
 
-    def shrink(self) -> RaftExample:
-        """Return a minimal example that violates the same invariant as this one."""
-        minimal = shrink_finding(self.finding)
-        return self if minimal is None or minimal.finding is None else RaftExample(minimal.finding)
+    def with_seed(self, seed: int | None) -> RaftExample:
+        """Return a copy with the same faults; a seed gives it other latencies and timeouts."""
+        plan = self.finding.plan if seed is None else replace(self.finding.plan, seed=seed)
+        return RaftExample(replace(self.finding, plan=plan), self.sizes)
 
     def __repr__(self) -> str:
         plan = self.finding.plan
@@ -103,7 +112,7 @@ def raft_runs(
         plan = generate_plan(seed, profile, members=sizes[seed % len(sizes)])
         # Without writes, the logs can hardly diverge.
         plan = replace(plan, clients=max(1, plan.clients))
-        return RaftExample(Finding(plan, mutant=bug, name="drawn"))
+        return RaftExample(Finding(plan, mutant=bug, name="drawn"), sizes)
 
     generate_example(0)  # Refuse an unknown profile now, and not in the first example.
     return st.integers(0, MAX_SEED).map(generate_example)

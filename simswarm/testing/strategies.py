@@ -19,16 +19,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 from hypothesis import strategies as st
 
 from simswarm.api import run
 from simswarm.files.problems import attribute_errors_to_call
+from simswarm.hunt.raft.run import OracleSet
+from simswarm.hunt.raft.user_invariant import InvariantFunction
+from simswarm.hunt.result import perform
 from simswarm.runner.faults.forms import EventData, drain_node, force_update, rescale
 from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.runner.results.run import Run
-from simswarm.scenario.loading.load import load_data, load_scenario
+from simswarm.scenario.loading.load import load_data, load_scenario, resolve_scenario
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import parse_seed
@@ -49,9 +52,9 @@ from simswarm.testing.drawn_faults import (
     list_default_kinds,
     validate_kinds,
 )
-from simswarm.testing.examples import is_searching
 from simswarm.testing.failures import CheckFailed, save_if_test_fails
 from simswarm.testing.raft_examples import RaftExample
+from simswarm.testing.raft_failures import RaftOptions, simulate_example
 from simswarm.testing.workload import (
     build_final_commands,
     draw_operation,
@@ -358,16 +361,25 @@ def simulate(
     seed: int | None = None,
     *,
     check: bool = True,
+    invariant: InvariantFunction | None = None,
+    checks: OracleSet = "all",
 ) -> Run:
     """Run a scenario in a test, and fail the test if an invariant or expectation is violated.
 
     If the test fails, the pytest plugin saves the scenario and prints a command to reproduce it.
-    A failing example of `raft_runs` is shrunk first, and the error includes the minimal scenario.
+    A failing example of `raft_runs` is shrunk first, also if the test's own assertion fails. To
+    shrink it, the test's body is run again many times.
 
     Args:
         scenario: An example of `scenarios` or `raft_runs`, a path, YAML source, or a `Scenario`.
         seed: The random seed. The default is the scenario's own seed.
         check: False to return the run without raising an error for failed checks.
+        invariant: For `raft_runs`, a function that is called after every step. It gets a dictionary
+            from the name of each running member to its `simswarm.raft.Raft`, which it must not
+            change. A failed assertion, or the result False, is a violation.
+        checks: For `raft_runs`, `"clients"` judges only what clients can observe: linearizability,
+            and progress after the faults. Use it for a variation of Raft that breaks an internal
+            invariant on purpose.
 
     Returns:
         The finished `Run`.
@@ -376,6 +388,7 @@ def simulate(
         AssertionError: An invariant was violated, an expectation failed, or an event without
             `may_fail` did not take effect. For a handwritten scenario, an undecided expectation
             also raises.
+        InvalidSpec: `checks` is unknown, or a full swarm was given `invariant` or `checks`.
 
     Example:
         >>> from simswarm.testing import simulate
@@ -388,10 +401,17 @@ def simulate(
         'pass'
     """
     __tracebackhide__ = True  # Otherwise pytest prints this function before the failure's message.
+    if checks not in get_args(OracleSet):
+        raise InvalidSpec(f"checks: expected 'all' or 'clients', found {checks!r}")
+    if invariant is not None and not callable(invariant):
+        raise InvalidSpec(f"invariant: expected a function of the members, found {invariant!r}")
+    options = RaftOptions(None if seed is None else parse_seed(seed), check, checks, invariant)
     if isinstance(scenario, RaftExample):
-        example = scenario if seed is None else scenario.with_seed(parse_seed(seed))
-        return _simulate_raft_example(example, check=check)
-    if isinstance(scenario, GeneratedScenario):
+        return simulate_example(scenario, options)
+    if invariant is not None or checks != "all":
+        finished_run = _run_managers_only(scenario, options)
+        save_if_test_fails(_FinishedRun(finished_run))
+    elif isinstance(scenario, GeneratedScenario):
         save_if_test_fails(scenario)
         finished_run = run(scenario.text, seed, strategy=scenario.strategy, shares_objects=False)
     else:
@@ -409,19 +429,18 @@ def simulate(
     return finished_run
 
 
-def _simulate_raft_example(example: RaftExample, *, check: bool) -> Run:
-    """Run an example of `raft_runs`. With `check`, shrink a violation and raise `CheckFailed`."""
+def _run_managers_only(
+    source: GeneratedScenario | Scenario | str | Path, options: RaftOptions
+) -> Run:
+    """Run a saved scenario of the managers alone with the user's invariant or choice of checks."""
     __tracebackhide__ = True
-    finished_run = run(example.load())
-    has_failed = check and finished_run.verdict == "fail"
-    # Shrinking takes seconds, so do it only for the failure that Hypothesis reports.
-    if has_failed and not is_searching():
-        example = example.shrink()
-        finished_run = run(example.load())
-    save_if_test_fails(example)
-    if has_failed:
-        raise CheckFailed("\n".join([*list_failures(finished_run), example.text.rstrip()]))
-    return finished_run
+    scenario = None if isinstance(source, GeneratedScenario) else resolve_scenario(source, None)
+    if scenario is None or scenario.hunt is None:
+        raise InvalidSpec(
+            "simulate: `invariant` and `checks` need an example of raft_runs(), or a scenario with "
+            "`x-hunt`; for a full swarm, use `expect` or a SwarmMachine"
+        )
+    return perform(scenario, options.seed, checks=options.checks, invariant=options.invariant)
 
 
 class _FinishedRun:

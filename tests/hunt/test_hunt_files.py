@@ -245,7 +245,7 @@ def test_errors_are_reported_with_their_location(line, row, column, said):
         ("{workers: 0, zones: [a]}", "'zones'"),
         ("{workers: 0, network: wan}", "network"),
         ("{workers: 0, network: {profile: lan, loss: 1%}}", "network"),
-        ("{workers: 0, raft: {heartbeat_tick: 2}}", "'heartbeat_tick'"),
+        ("{workers: 0, raft: {snapshot_interval: 2}}", "'snapshot_interval'"),
         ("{workers: 0, managers: 11}", "members"),
     ],
 )

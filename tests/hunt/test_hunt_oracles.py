@@ -585,6 +585,18 @@ def test_a_leader_that_steps_down_without_cause_is_detected():
             raft.become_follower(raft.term, 0)
 
     with planted(RawNode, "tick", lambda self: _tick(self, wrong)):
+        assert found_in(Plan(fault_phase=300, stable=True)) == "leaders step down for a reason"
+
+
+def test_an_election_without_cause_is_detected():
+    right = leader.tick
+
+    def wrong(raft: Raft) -> None:
+        right(raft)
+        if raft.role is Role.LEADER and raft.ticks == 12:
+            raft.become_follower(raft.term + 1, 0)
+
+    with planted(RawNode, "tick", lambda self: _tick(self, wrong)):
         assert found_in(Plan(fault_phase=300, stable=True)) == "a stable leader"
 
 
@@ -600,14 +612,14 @@ def test_client_oracles_detect_client_visible_bugs_on_their_own():
         reads_module._send_read_index(raft, ticket, raft.log.committed)
 
     with planted(reads_module, "_accept_read", wrong):
-        outcome = play(STALE, oracles="client")
+        outcome = play(STALE, oracles="clients")
     assert outcome.invariant == "linearizable"
     assert outcome.wrong_response.op == "read"
     run = HuntRun(load_scenario(write(Finding(STALE))), Finding(STALE), outcome, 0)
     (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
     assert round(violation["at"] * 1e9) == outcome.wrong_response.end < outcome.at_ns
     with planted(KVStateMachine, "snapshot", lambda self: b""):
-        assert play(QUIET, oracles="client").verdict == PASSED
+        assert play(QUIET, oracles="clients").verdict == PASSED
 
 
 def test_a_step_without_effects_is_checked():

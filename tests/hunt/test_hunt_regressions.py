@@ -9,6 +9,7 @@ import pytest
 
 from simswarm.hunt.raft.plan import (
     BadDisk,
+    Campaign,
     Change,
     Crash,
     CrashOnEvent,
@@ -189,6 +190,21 @@ FOUND: dict[str, Plan] = {
             Link(0, 360, "any", "any", bandwidth=2000),
             Change(100, "learn", "m4"),
             Reset(281, "leader", half_open=True),
+        ),
+    ),
+    "two terms began while a snapshot was written, and the log was refused at the next boot": Plan(
+        seed=318623042,
+        members=5,
+        election_ticks=3,
+        inflight=1,
+        fault_phase=1648,
+        snapshot_every=1,
+        faults=(
+            Replay(0, 2000, "any", 150, node="m1"),
+            Campaign(1, "m1"),
+            BadDisk(400, 300, "m5", 400),
+            Isolate(717, 500, "m5"),
+            CrashOnEvent(1623, "m5", "effect", "nothing", 10),
         ),
     ),
 }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.hunt.raft.draw import generate_plan
+from simswarm.hunt.raft.draw import generate_plan, generate_sparse_plan
 from simswarm.hunt.raft.plan import BadDisk, Change, Late, Link, Plan, Slow, Transfer
 from simswarm.hunt.raft.run import PASSED, play
 from simswarm.runner.results.bundle import Bundle
@@ -109,7 +109,7 @@ def test_the_result_lists_the_members_at_the_end():
 
 
 def test_a_datagram_that_a_healed_link_delayed_is_no_alarm():
-    outcome = play(generate_plan(6000515, "swarm"))
+    outcome = play(generate_sparse_plan(6000515, "swarm"))
     assert (outcome.verdict, outcome.checked["a stable leader"]) == (PASSED, 1)
 
 

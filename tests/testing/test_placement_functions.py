@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 
 import simswarm
+from simswarm.cli.app import run as run_cli
 from simswarm.testing import SETTINGS, scenarios, simulate
 from simswarm.testing.failures import save_run
 from simswarm.testing.strategies import GeneratedScenario
@@ -28,8 +29,9 @@ def test_generated_scenarios_keep_the_function(example: GeneratedScenario) -> No
     assert simulate(example).scenario.cluster.strategy.function is last
 
 
-def test_the_saved_run_of_a_failed_test_has_a_bundle_and_names_the_option(tmp_path: Path) -> None:
+def test_the_saved_run_of_a_failed_test_can_be_viewed_without_the_function(tmp_path: Path) -> None:
     swarm = simswarm.Cluster(1, 1, strategy=last)
     saved = save_run(swarm, tmp_path, "test_web", "pytest test_web.py", by_check=False)
     assert saved.again == "pytest test_web.py"
-    assert saved.lines()[2].endswith(".swrun --strategy FILE:last")
+    _, _, *arguments = saved.lines()[2].split()
+    assert run_cli([*arguments, "--out", str(tmp_path / "page.html")]) == 0

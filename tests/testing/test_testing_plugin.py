@@ -134,6 +134,11 @@ def shell(folder, command):
     return subprocess.run(program, cwd=folder, capture_output=True, text=True, check=False)
 
 
+def verify_bundle(folder, look):
+    """Replay the bundle that a `look` line names, and return the output."""
+    return shell(folder, look.replace(" view ", " replay ") + " --verify").stdout
+
+
 def run(folder, options=""):
     return shell(folder, f"pytest -W error --strict-markers -p no:cacheprovider {options}")
 
@@ -225,9 +230,9 @@ def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house):
     repeated = shell(house.folder, again)
     assert repeated.returncode == 1
     assert "nobody leads" in repeated.stdout
-    looked = shell(house.folder, look + " --verify")
+    looked = shell(house.folder, look + " --out page.html")
     assert looked.returncode == 0, looked.stderr
-    assert "identical" in looked.stdout
+    assert "identical" in verify_bundle(house.folder, look)
     assert f"simswarm: 5 failed runs saved in {house.folder}" in house.text
 
 
@@ -260,7 +265,7 @@ def test_a_failed_scenario_is_its_own_falsifying_one(house):
     assert path == "bad.swarm.yaml"
     assert again == "simswarm run bad.swarm.yaml --seed 4"
     assert shell(house.folder, again).returncode == 1
-    assert "identical" in shell(house.folder, look + " --verify").stdout
+    assert "identical" in verify_bundle(house.folder, look)
 
 
 @pytest.mark.slow

@@ -42,6 +42,9 @@ LIVENESS = (
     "live leaders keep their followers",
     "election timeouts start elections",
     "pre-votes are answered",
+    "leaders commit what a quorum stores",
+    "leaders step down for a reason",
+    "every voter can lead",
 )
 """The names of the liveness invariants; all other invariants are safety properties."""
 
@@ -80,7 +83,7 @@ CONSENSUS = Catalogue(
     {
         "main": lambda bug: ManagersTarget("swarm", bug),
         "uniform": lambda bug: ManagersTarget("uniform", bug),
-        "client": lambda bug: ManagersTarget("swarm", bug, "client"),
+        "client": lambda bug: ManagersTarget("swarm", bug, "clients"),
     },
     {profile: ManagersTarget(profile) for profile in PROFILES},
     FAULT_KINDS,

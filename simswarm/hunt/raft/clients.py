@@ -18,7 +18,7 @@ The linearizability checker is implemented in `simswarm.check.history`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from simswarm.check.history import Operation, Register, Verdict, check
 from simswarm.hunt.raft.kv_state_machine import GET, OPEN, READ, Done, Expired, Redirect
@@ -38,6 +38,17 @@ The short timeout lets them query a deposed leader again before it steps down.
 """
 HISTORY_STEPS = 200_000
 """The step limit of the linearizability check; beyond it the verdict is `unknown`."""
+
+
+class Exchange(NamedTuple):
+    """A client's request to a member, and the response."""
+
+    t: int
+    """The time of the response, in nanoseconds."""
+    member: str
+    command: Command
+    response: object
+    """The response, or None if the call timed out or the member was down."""
 
 
 class Client:
@@ -126,6 +137,7 @@ class Client:
         command, request, clients = self._command, self._request, self._clients
         assert command is not None, "received a response without a pending command"
         assert request is not None
+        clients.last_exchange = Exchange(clients.world.now, self._target, request, response)
         if type(response) is Done:
             if request.op == OPEN:
                 assert isinstance(response.output, int)
@@ -206,6 +218,7 @@ class Clients:
         self.history: list[Operation] = []
         self.open: dict[int, tuple[Command, int]] = {}
         """Each client's pending command, with its start time."""
+        self.last_exchange: Exchange | None = None
         self.timeout = plan.max_election_timeout * MILLISECOND
         self.pause = plan.tick * MILLISECOND
         self.closing = False

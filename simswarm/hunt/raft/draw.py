@@ -8,6 +8,10 @@
 A subset finds bugs that a mixture of all kinds hides, because one fault often undoes the effect
 of another (Groce et al., Swarm Testing, 2012).
 
+Those plans are *sparse*: their faults are few and long, and many are scripted sequences. Half of
+the default profile's plans are *dense* instead (`dense.py`). Each sort finds bugs that the other
+misses.
+
 Invariants:
     I1. Every plan drawn is valid.
     I2. A majority of the members keep their disks, except in one plan of eight: there the verdict
@@ -23,10 +27,12 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from simswarm.hunt.raft.chooser import Draw, PlanChooser
+from simswarm.hunt.raft.dense import draw_dense_faults
 from simswarm.hunt.raft.fault_generators import KINDS
 from simswarm.hunt.raft.plan import (
     NETWORKS,
     OUTSIDES,
+    BadClock,
     Campaign,
     Change,
     Corrupt,
@@ -84,6 +90,8 @@ class Profile(NamedTuple):
     """Numbers of clients to choose from, each equally likely."""
     is_own_raft: bool = True
     """True if the members run simswarm's own Raft, which can start an election on request."""
+    has_dense_plans: bool = False
+    """True if half of the plans are dense."""
 
 
 LEADER_AND_MEMBER_FAULTS = ("rotate", "members", "stale_leader", "laggard", "comeback", "burst")
@@ -95,6 +103,7 @@ PROFILES: dict[str, Profile] = {
             *("elections", "replication", "disk", "snapshots", "membership", "reads", "leases"),
             *("snapshots", "leases"),
         ),
+        has_dense_plans=True,
     ),
     "uniform": Profile(ALL, uniform=True),
     "elections": Profile(
@@ -220,6 +229,11 @@ GROUP_SIZES = (3, 5, 3, 3, 4, 3, 5, 4, 3, 2, 5, 1, 3, 4, 5, 7)
 BOOLEANS_PER_DRAW = 12
 """Number of random booleans that `_RandomBooleanSource` gets from one draw."""
 MAX_FAULTS = 40
+"""The maximum number of faults in a sparse plan."""
+DENSE_TICKS = 40
+"""The length of a dense plan's fault phase, in ticks."""
+DENSE_FEATURE_QUARTERS = {"snapshots": 3, "members": 2, "reads": 2}
+"""The share of dense plans that have a feature, in quarters; other features have one quarter."""
 PROFILE_WEIGHT = 3
 """The weight of a profile in the random choice between it and its sub-profiles (weight 1)."""
 LEASE_TICKS, LEASE_TICK = 7, 20
@@ -259,10 +273,62 @@ def generate_plan(seed: int, profile: str = "swarm", *, members: int | None = No
     Raises:
         InvalidSpec: there is no such profile.
     """
-    if profile not in PROFILES:
-        raise InvalidSpec(
-            f"hunt: unknown profile {profile!r}; expected one of {', '.join(PROFILES)}"
+    # A stream of its own, so that a seed's sparse plan is the same here and in the lab.
+    draw = Entropy(seed, "/hunt/dense").integer
+    if _get_profile(profile).has_dense_plans and draw(0, 1):
+        plan = _draw_dense_plan(draw, members)
+    else:
+        plan = generate_sparse_plan(seed, profile, members=members)
+    if PROFILES[profile].is_own_raft:
+        return _draw_own_raft_settings(PlanChooser(draw, plan))
+    return plan
+
+
+def _get_profile(name: str) -> Profile:
+    if name not in PROFILES:
+        raise InvalidSpec(f"hunt: unknown profile {name!r}; expected one of {', '.join(PROFILES)}")
+    return PROFILES[name]
+
+
+def _draw_dense_plan(draw: Draw, members: int | None) -> Plan:
+    """Draw a plan with short timeouts, tiny sizes, and many faults of a few kinds."""
+    members = members or GROUP_SIZES[draw(0, len(GROUP_SIZES) - 1)]
+    plan = replace(_draw_fault_free_plan(draw, members, clients=(2, 2, 3)), election_ticks=3)
+    enabled = {name: draw(0, 3) < DENSE_FEATURE_QUARTERS.get(name, 1) for name in FEATURES}
+    plan = _draw_raft_feature_settings(draw, plan, enabled)
+    plan = replace(plan, fault_phase=DENSE_TICKS * plan.tick, think=plan.tick * draw(1, 2))
+    if enabled["snapshots"]:
+        plan = replace(plan, snapshot_every=draw(1, 4), snapshot_keep=draw(0, 1))
+    faults = [Campaign(1, plan.names[0]), *draw_dense_faults(draw, plan)]
+    faults.sort(key=attrgetter("at"))
+    return replace(plan, faults=_limit_disk_losses(plan, faults))
+
+
+def _draw_own_raft_settings(chooser: PlanChooser) -> Plan:
+    """Return the chooser's plan with the sizes, limits and checks that only our own Raft has."""
+    plan = replace(chooser.plan, transfer_to_all=chooser.draw_integer(0, 3) == 0)
+    if plan.election_ticks >= 5:  # A follower must be able to miss a heartbeat.
+        plan = replace(plan, heartbeat_ticks=chooser.pick(1, 1, 1, 2))
+    if plan.snapshot_every:
+        # With large values, tiny chunks would make a run slow without adding a new situation.
+        small = [max(size, plan.value_bytes) for size in (16, 30)]
+        plan = replace(
+            plan,
+            chunk_bytes=chooser.pick(0, *small),
+            snapshot_ticks=plan.election_ticks * chooser.pick(0, 0, 1, 10),
         )
+    # The drift of faulty clocks was drawn for the default tolerance.
+    if plan.reads == "lease" and not any(isinstance(fault, BadClock) for fault in plan.faults):
+        plan = replace(plan, lease_tolerance=chooser.pick(plan.lease_tolerance, 0, 0, 50))
+    return plan
+
+
+def generate_sparse_plan(seed: int, profile: str, *, members: int | None = None) -> Plan:
+    """Generate a plan with a random subset of a profile's faults, as the lab uses it.
+
+    Raises:
+        InvalidSpec: there is no such profile.
+    """
     # The stream's name determines what a seed generates, so it keeps the profile's former name.
     stream = "calm" if profile == "no-faults" else profile
     draw = Entropy(seed, f"/hunt/{stream}").integer
@@ -309,7 +375,7 @@ def _draw_exclusive_fault_kind(chooser: PlanChooser, profile: Profile) -> str:
 
 def _choose_profile(draw: Draw, profile: str) -> Profile:
     """Randomly choose between the named fuzzing profile and its narrower sub-profiles."""
-    chosen = PROFILES[profile]
+    chosen = _get_profile(profile)
     index = draw(0, len(chosen.families) + PROFILE_WEIGHT - 1) if chosen.families else 0
     return PROFILES[chosen.families[index]] if index < len(chosen.families) else chosen
 

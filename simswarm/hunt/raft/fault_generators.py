@@ -24,7 +24,6 @@ from simswarm.hunt.raft.chooser import PlanChooser
 from simswarm.hunt.raft.plan import (
     ANY,
     LEADER,
-    LEASE_DRIFT,
     BadClock,
     BadDisk,
     Burst,
@@ -266,7 +265,8 @@ def _draw_disk_corruption(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_clock_fault(chooser: PlanChooser) -> list[Fault]:
     if chooser.plan.reads == "lease":
-        drift = chooser.pick(0, LEASE_DRIFT, -LEASE_DRIFT, 2, -2)
+        limit = chooser.plan.max_lease_drift
+        drift = chooser.pick(0, limit, -limit, limit // 2, -(limit // 2))
     else:
         drift = chooser.pick(0, 5, -5, 100, -50)
     return [

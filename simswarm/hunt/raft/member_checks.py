@@ -28,6 +28,7 @@ from dataclasses import dataclass, field
 
 from simswarm.check.raft.rules import TrackedMember
 from simswarm.check.raft.safety import TrackedLog
+from simswarm.hunt.raft.leader_checks import LeaderChecker
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import raft_id
 from simswarm.hunt.raft.violations import Checks
@@ -221,6 +222,7 @@ class MemberState:
 
     name: str
     election: ElectionTimeoutChecker
+    leadership: LeaderChecker
     node: HuntNode = field(init=False)
     raft: Raft = field(init=False)
     log: Log = field(init=False)

@@ -166,9 +166,9 @@ class Nemesis:
             case Reset(_, node, half_open):
                 self._require_running_member(fault, self._resolve_targets(node), 0)
                 self._reset_connections(self._resolve_target(node), half_open=half_open)
-            case Replay(_, span):
+            case Replay(_, span, node=node):
                 self.fired["replay"] += 1
-                self.replays.begin(fault)
+                self.replays.begin(fault, self._resolve_targets(node))
                 self._schedule_after(span, self.replays.end, fault)
             case BadDisk() | BadClock() | Slow() | Late():
                 names = self._resolve_targets(fault.node)

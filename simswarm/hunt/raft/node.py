@@ -51,7 +51,7 @@ from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.time import MILLISECOND, Now
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member, NodeConfig
-from simswarm.swarm.model.defaults import WAL_SEGMENT_BYTES
+from simswarm.swarm.model.defaults import SNAPSHOT_PIECE_BYTES, WAL_SEGMENT_BYTES
 from simswarm.swarm.raft import (
     Entry,
     EntryKind,
@@ -406,14 +406,16 @@ def _build_settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupS
         next(member.raft_id for member in config.members if member.name == config.name),
         tuple(range(1, plan.members + 1)),
         election_ticks=plan.election_ticks,
+        heartbeat_ticks=plan.heartbeat_ticks,
         check_quorum=plan.check_quorum,
         pre_vote=pre_vote,
         max_message_bytes=plan.message_bytes,
         max_inflight=plan.inflight,
         dynamic=plan.spares > 0 or any(isinstance(fault, Change) for fault in plan.faults),
-        snapshot_ticks=4 * plan.election_ticks,
+        snapshot_ticks=plan.snapshot_ticks or 4 * plan.election_ticks,
         max_uncommitted_bytes=plan.uncommitted_bytes,
         lease_reads=plan.reads == "lease",
+        drift_percent=plan.lease_tolerance,
         max_apply_bytes=plan.apply_bytes,
     )
     return GroupSettings(
@@ -424,6 +426,7 @@ def _build_settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupS
         segment_bytes=plan.segment_bytes or WAL_SEGMENT_BYTES,
         snapshot_interval=plan.snapshot_every,
         snapshot_keep=plan.snapshot_keep,
+        chunk_bytes=plan.chunk_bytes or SNAPSHOT_PIECE_BYTES,
         datagrams=plan.transport == "datagram",
         records=False,
     )

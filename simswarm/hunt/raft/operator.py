@@ -18,9 +18,10 @@ Requests are handled in `node.py`. The preconditions of a membership change are 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import NamedTuple
 
 from simswarm.hunt.raft.kv_state_machine import (
     BURST_CLIENT,
@@ -43,17 +44,52 @@ from simswarm.hunt.raft.plan import (
     Plan,
     Rotate,
     Transfer,
+    member_name,
     raft_id,
 )
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.words import plural
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
 from simswarm.swarm.raft.messages import Membership
+from simswarm.swarm.wire.summaries import summarize_change
 from simswarm.worlds.sim.world import World
 
 OnReply = Callable[[object], None] | None
 Request = Change | Transfer | Campaign | Rotate | Burst
+
+
+class SentRequest(NamedTuple):
+    """A request that the operator has sent to a member."""
+
+    t: int
+    """The time in nanoseconds."""
+    member: str
+    text: str
+    """The action that is requested, such as `remove m2`."""
+
+
+def fold_requests(requests: Sequence[SentRequest], max_gap: int) -> list[tuple[int, str]]:
+    """Return a time and a sentence for each request and its repetitions.
+
+    A request is a repetition if an equal one was sent at most `max_gap` nanoseconds earlier.
+    """
+    series: list[list[SentRequest]] = []
+    latest: dict[tuple[str, str], list[SentRequest]] = {}
+    for request in requests:
+        key = (request.member, request.text)
+        if key not in latest or request.t - latest[key][-1].t > max_gap:
+            latest[key] = []
+            series.append(latest[key])
+        latest[key].append(request)
+    sentences = []
+    for first, *repeated in series:
+        text = f"the operator asks {first.member} to {first.text}"
+        if repeated:
+            text += f" ({len(repeated) + 1} times, until {repeated[-1].t / 1e9:.3f}s)"
+        sentences.append((first.t, text))
+    return sentences
 
 
 @dataclass(eq=False, repr=False)
@@ -70,6 +106,8 @@ class Operator:
     _removed: dict[int, None] = field(default_factory=dict)
     _stopped: bool = False
     _count: int = 0
+    sent: list[SentRequest] = field(default_factory=list)
+    """All requests so far. Only a full trace has them too, so they don't affect its digest."""
 
     @property
     def has_requested_leadership_transfer(self) -> bool:
@@ -111,6 +149,10 @@ class Operator:
         timeout = self._plan.max_election_timeout * MILLISECOND
         self._world.call(name, command, on_reply or (lambda _: None), timeout)
 
+    def _record_request(self, name: str, text: str) -> None:
+        self.sent.append(SentRequest(self._world.now, name, text))
+        self._world.observe(name, "operator.request", request=text)
+
     def _track_last_command(self, request: Request) -> None:
         """Count `request` as effective once a member has carried out the latest command."""
         self._requests.on_effect[self._count] = partial(self._tracker.record_effect, request)
@@ -121,12 +163,19 @@ class Operator:
         command = Command(OPERATOR, self._count, op, target_member)
         if target_member and self._world.host(name).up:
             self._fired[op] += 1
+            texts = {
+                TRANSFER: f"transfer leadership to {target_member}",
+                CAMPAIGN: "campaign",
+                ROTATE: "rotate its encryption key",
+            }
+            self._record_request(name, texts[op])
             self._send_command(name, command)
 
     def _write_burst(self, request: Burst, name: str) -> None:
         if not name or not self._world.host(name).up:
             return
         self._fired["burst"] += 1
+        self._record_request(name, f"commit a burst of {plural(request.count, 'write')}")
         for _ in range(request.count):
             self._count += 1
             self._track_last_command(request)
@@ -171,6 +220,7 @@ class Operator:
         self._count += 1
         text = members.encode_change(change).hex()
         command = Command(OPERATOR, self._count, CHANGE, "", text)
+        self._record_request(leader, summarize_change(change, member_name))
         self._send_command(leader, command, on_reply)
 
     def _boot_new_member(self, change: Change) -> None:

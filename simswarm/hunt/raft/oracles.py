@@ -17,6 +17,8 @@ guarantee that no member returns without its disk:
     live leaders keep their followers    a vote request doesn't disrupt them
     pre-votes are answered               also those of a smaller term
     election timeouts start elections    on members that hear no leader
+    leaders commit what a quorum stores  in the step that tells them          leader_checks.py
+    leaders step down for a reason       a later term, their removal, or a silent quorum
     applied entries match the log        on every member
     exactly once                         a numbered command takes effect once
     members agree on the configuration   after the same entry
@@ -49,6 +51,7 @@ from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
 from simswarm.check.raft.rules import RaftRules, format_config, is_quorum, quorums_overlap
 from simswarm.check.raft.safety import EntryHeader, RaftSafety, decode_record_headers
+from simswarm.hunt.raft.leader_checks import LEADER_RULES, LeaderChecker
 from simswarm.hunt.raft.member_checks import (
     MEMBER_RULES,
     ElectionTimeoutChecker,
@@ -125,7 +128,7 @@ class Oracles:
         initial_members = range(1, plan.members + 1)
         has_snapshots = plan.snapshot_every > 0
         self.reference = ReferenceModel(initial_members, plan.session_life, snapshots=has_snapshots)
-        checks = self._checks = Checks(*_RULES, *MEMBER_RULES)
+        checks = self._checks = Checks(*_RULES, *MEMBER_RULES, *LEADER_RULES)
         self._require = checks.require
         self._work_limit = StepAndEventLimit(plan, world, checks)
         self._steps = 0
@@ -134,7 +137,10 @@ class Oracles:
         self._leases = plan.reads == "lease"
         self._probes = ProbeChecker(checks)
         self._states = {
-            name: MemberState(name, ElectionTimeoutChecker(name, checks)) for name in plan.machines
+            name: MemberState(
+                name, ElectionTimeoutChecker(name, checks), LeaderChecker(name, checks)
+            )
+            for name in plan.machines
         }
         self._joint_term = 0
         """The term of the entry that began the last joint configuration."""
@@ -176,6 +182,7 @@ class Oracles:
         state.led = state.pending = 0
         state.config, state.snapshot = raft.membership, None
         state.election.on_boot(raft)
+        state.leadership.on_boot()
         state.followed = self.safety.on_boot(host.name, node.consensus.recovered)
         self.durability.on_boot(host.name, node.consensus.recovered)
         if state.kept:
@@ -217,6 +224,8 @@ class Oracles:
             forgotten = state.node.find_dropped_read()
             text = "{} dropped read {}, for which a client is still waiting"
             self._require("every read is answered", not forgotten, text, state.name, forgotten)
+        # Last, because a wrong match index is the cause, and a missing commit only its symptom.
+        state.leadership.check(state.raft, input, tag)
 
     def on_record(self, record: TraceRecord) -> None:
         """Increment the election counter if the trace record reports a new leader."""

@@ -29,6 +29,7 @@ from simswarm.hunt.raft.kv_state_machine import OPS
 from simswarm.scenario.model.actions import CrashEvent, MembershipChange
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.raft.config import DRIFT_PERCENT
 
 Loses = Literal["nothing", "unsynced", "disk"]
 Milliseconds = int
@@ -66,8 +67,6 @@ MESSAGES = (
     "TimeoutNow",
 )
 """Kinds of messages that a link can drop, or deliver again later."""
-LEASE_DRIFT = 4
-"""Maximum clock drift with lease reads, in per cent: clock rates must differ by at most 10 %."""
 FAILING_SHARE: Percent = 30
 """Share of the writes that fail on a disk with intermittent errors."""
 TRANSPORTS = ("stream", "datagram")
@@ -234,6 +233,8 @@ class Replay(Value, frozen=True, tag="replay"):
     """One of `MESSAGES`, or `any`."""
     delay: Milliseconds
     share: Percent = 100
+    node: str = ANY
+    """The member whose incoming messages are duplicated."""
 
 
 class Change(Value, frozen=True, tag="change"):
@@ -305,6 +306,11 @@ Fault = (
 )
 
 
+def member_name(id: int) -> str:
+    """Return the name of the member with this Raft id."""
+    return f"m{id}"
+
+
 def raft_id(name: str) -> int:
     """Return the id of a member: 3 for `m3`."""
     return int(name[1:])
@@ -335,6 +341,8 @@ class Plan(Value, frozen=True):
     """The interval between Raft ticks, in milliseconds."""
     election_ticks: int = 4
     """The minimum election timeout, in ticks."""
+    heartbeat_ticks: int = 1
+    """The number of ticks between a leader's heartbeats."""
     pre_vote: bool = False
     """True if simswarm's own Raft uses PreVote."""
     transport: str = "stream"
@@ -364,6 +372,8 @@ class Plan(Value, frozen=True):
     """The state of the members that are not healed: one of `OUTSIDES`."""
     stable: bool = False
     """True if the healed members must also keep their leader for a while."""
+    transfer_to_all: bool = False
+    """True if, in the end, the leadership is transferred to each healed voter in turn."""
     faults: tuple[Fault, ...] = ()
     """The faults to inject."""
     spares: int = 0
@@ -373,11 +383,17 @@ class Plan(Value, frozen=True):
     """The number of entries between two snapshots; 0 disables snapshots."""
     snapshot_keep: int = 0
     """The number of log entries that are kept after a snapshot, for slow followers."""
+    snapshot_ticks: int = 0
+    """The ticks after which a snapshot is sent again; 0 selects four minimum election timeouts."""
+    chunk_bytes: int = 0
+    """The size of the chunks in which a snapshot is sent; 0 selects the managers' default size."""
     segment_bytes: int = 0
     """The size of a log segment in bytes; 0 selects the managers' default size."""
     encrypted: bool = False
     """True if the logs are encrypted."""
     reads: str = "log"
+    lease_tolerance: Percent = DRIFT_PERCENT
+    """The difference between the rates of two clocks that leases tolerate."""
     share_of_reads: Percent = 25
     pinned: bool = False
     """True if each client always contacts the same member, even if it is not the leader."""
@@ -434,6 +450,11 @@ class Plan(Value, frozen=True):
         """The longest election timeout."""
         return 2 * self.election_ticks * self.tick
 
+    @property
+    def max_lease_drift(self) -> Percent:
+        """The drift that each clock may have in either direction, so that leases stay safe."""
+        return 100 * self.lease_tolerance // (200 + self.lease_tolerance)
+
     def validate(self) -> None:
         """Check the values of all fields.
 
@@ -443,6 +464,7 @@ class Plan(Value, frozen=True):
         _check_range("members", self.members, 1, MAX_MEMBERS)
         _check_range("tick", self.tick, 1, 60_000)
         _check_range("election_ticks", self.election_ticks, 2, 100)
+        _check_range("heartbeat_ticks", self.heartbeat_ticks, 1, self.election_ticks - 1)
         _check_range("message_bytes", self.message_bytes, 1, 1 << 20)
         _check_range("inflight", self.inflight, 1, 4096)
         _check_range("fault_phase", self.fault_phase, 0, 3_600_000)
@@ -454,6 +476,9 @@ class Plan(Value, frozen=True):
             _check_range("core", self.core, self.majority, len(self.machines))
         _check_range("snapshot_every", self.snapshot_every, 0, 1 << 20)
         _check_range("snapshot_keep", self.snapshot_keep, 0, 1 << 20)
+        _check_range("snapshot_ticks", self.snapshot_ticks, 0, 1 << 20)
+        _check_range("chunk_bytes", self.chunk_bytes, 0, 1 << 30)
+        _check_range("lease_tolerance", self.lease_tolerance, 0, 100)
         _check_range("segment_bytes", self.segment_bytes, 0, 1 << 30)
         _check_range("share_of_reads", self.share_of_reads, 0, 100)
         _check_range("value_bytes", self.value_bytes, 0, 1 << 16)
@@ -487,9 +512,10 @@ class Plan(Value, frozen=True):
                 _check_range("nth", nth, 1, 100_000)
             case Isolate(company=company):
                 _check_range("company", company, 0, self.members)
+            case BadClock(drift=drift) if self.reads == "lease":
+                _check_range("drift", drift, -self.max_lease_drift, self.max_lease_drift)
             case BadClock(drift=drift):
-                limit = LEASE_DRIFT if self.reads == "lease" else 90
-                _check_range("drift", drift, -limit, 10 * limit if limit > LEASE_DRIFT else limit)
+                _check_range("drift", drift, -90, 900)
             case Link(drop=drop):
                 for kind in drop:
                     _check_choice("drop", kind, MESSAGES)
@@ -517,8 +543,8 @@ def targets(fault: Fault) -> tuple[str, ...]:
             return tuple(name for group in groups for name in group)
         case Link(source=source, target=target):
             return (source, target)
-        case Replay():
-            return ()
+        case Replay(node=node):
+            return () if node == ANY else (node,)
         case Change(node=node, by=by):
             return (node, by) if by else (node,)
         case _:

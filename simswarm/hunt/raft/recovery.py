@@ -8,10 +8,12 @@
     learners are promoted        those in the core, at the operator's command
     no follower is stuck         in probing, or in receiving a snapshot
     a stable leader              without faults in the core, the leader and its term don't change
+    every voter can lead         the leadership can be transferred to it, and it commits a write
 
-One write tests the first two rules. The others are checked every `_CHECK_INTERVAL`, and all must
-hold at the same time. With the datagram transport, they must hold again after a final write that is
-sent with 50% packet loss.
+First, the core must elect a leader and catch up with it unaided. Then one write tests progress. The
+rules down to `no follower is stuck` are checked every `_CHECK_INTERVAL`, and all must hold at the
+same time. With the datagram transport, they must hold again after a final write that is sent with
+50% packet loss. The plan says whether the last two rules are checked.
 
 Invariants:
     I1. The time limit allows for several split elections. It begins when a message, write, step or
@@ -26,13 +28,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
+from typing import NoReturn
 
-from simswarm.hunt.raft.clients import Clients
+from simswarm.hunt.raft.clients import Clients, Exchange
 from simswarm.hunt.raft.kv_state_machine import Done
 from simswarm.hunt.raft.member_inspector import find_leader
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.operator import Operator
-from simswarm.hunt.raft.plan import Plan, raft_id
+from simswarm.hunt.raft.plan import Plan, Transfer, raft_id
 from simswarm.hunt.raft.reference import ReferenceModel
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.register_commands import Command
@@ -52,6 +56,7 @@ SETTLE_TIMEOUTS, STABLE_TIMEOUTS = 2, 2
 """Maximum election timeouts until old faults have no effect, and for which the leader must last."""
 _CHECK_INTERVAL = 50 * MILLISECOND
 _HALF_LOST = LinkFault(loss=500_000)
+_NO_LEADER = ("a leader is elected", "there is still no leader")
 _CONDITIONS = (
     "a leader is elected",
     "progress",
@@ -61,7 +66,7 @@ _CONDITIONS = (
     "learners are promoted",
     "no follower is stuck",
 )
-RECOVERY_RULES = (*_CONDITIONS, "a stable leader")
+RECOVERY_RULES = (*_CONDITIONS, "a stable leader", "every voter can lead")
 
 
 @dataclass(eq=False, repr=False)
@@ -92,9 +97,40 @@ class Recovery:
             InvariantViolated: The group did not recover before the deadline.
         """
         deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.time_limit
+        if self.inside:
+            self._wait_for_catch_up(deadline)
         probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
         self.world.run(self.world.now + _CHECK_INTERVAL)
         self._wait_for_recovery(probe, deadline, 0, "the faults were healed")
+
+    def _wait_for_catch_up(self, deadline: int) -> None:
+        """Run the simulation until the healed members have applied the leader's whole log.
+
+        No new write or request is sent, because either could repair what a bug has left stuck.
+        """
+        while unmet := self._find_missing_catch_up():
+            if self.world.now >= deadline:
+                self._fail(*unmet, "the faults were healed")
+            self.world.run(self.world.now + _CHECK_INTERVAL)
+
+    def _find_missing_catch_up(self) -> tuple[str, str] | None:
+        """Return the rule and the reason if a healed member is behind the leader, or None."""
+        leader = self._get_node(find_leader(self.world))
+        if leader is None:
+            return _NO_LEADER
+        raft = leader.raw.raft
+        for name in self.core:
+            node = self._get_node(name)
+            has_caught_up = node is not None and node.registers.index >= raft.last_index
+            if raft_id(name) in raft.progress and not has_caught_up:
+                return ("members catch up", f"{name} hasn't applied entry {raft.last_index}")
+        return None
+
+    def _fail(self, invariant: str, reason: str, start_description: str) -> NoReturn:
+        self.checks.count(invariant)
+        raise InvariantViolated(
+            invariant, f"{reason} {self.time_limit // SECOND} s after {start_description}"
+        )
 
     def _wait_for_recovery(
         self, probe: Probe, deadline: int, next_request: int, start_description: str
@@ -107,11 +143,7 @@ class Recovery:
         world = self.world
         while unmet := self._find_first_unmet_condition(probe):
             if world.now >= deadline:
-                invariant, reason = unmet
-                self.checks.count(invariant)
-                raise InvariantViolated(
-                    invariant, f"{reason} {self.time_limit // SECOND} s after {start_description}"
-                )
+                self._fail(*unmet, start_description)
             if probe.output is not None and world.now > next_request:
                 next_request = world.now + self.clients.timeout
                 self._request_next_membership_change()
@@ -136,7 +168,7 @@ class Recovery:
         """Return the name of the first unmet recovery condition and the reason, or None."""
         leader = self._get_node(find_leader(self.world))
         if leader is None and self.inside:
-            return ("a leader is elected", "there is still no leader")
+            return _NO_LEADER
         if probe.output is None:
             return ("progress", "no write has committed")
         if leader is None or not self.inside:
@@ -203,6 +235,41 @@ class Recovery:
         self._wait_for_recovery(
             probe, world.now + self.time_limit, world.now + self.clients.timeout, "the last write"
         )
+
+    def check_every_voter_can_lead(self) -> None:
+        """Transfer the leadership to each healed voter in turn, and write through it.
+
+        Raises:
+            InvariantViolated: A transfer or a write doesn't succeed in time.
+        """
+        world = self.world
+        # The first write of client 0 is the one in `recover`.
+        for number, name in enumerate(self.core, 2):
+            if self._transfer_leadership(name):
+                self.checks.count("every voter can lead")
+                command = Command(0, number, "write", "probe", name)
+                probe = Probe(world, self.clients, self.core, command)
+                deadline = world.now + self.time_limit
+                self._wait_for_recovery(probe, deadline, world.now, f"the transfer to {name}")
+
+    def _transfer_leadership(self, name: str) -> bool:
+        """Request transfers until this member is the leader. Return False if it is no voter."""
+        world = self.world
+        deadline = world.now + self.time_limit
+        next_request = world.now
+        while (leader := find_leader(world)) != name:
+            node = self._get_node(leader)
+            if node is not None and raft_id(name) not in node.raw.raft.membership.voters:
+                return False
+            if world.now >= deadline:
+                reason = f"{name} still isn't the leader"
+                self._fail("every voter can lead", reason, "the first request to transfer to it")
+            if node is not None and world.now >= next_request:
+                # By then the leader has abandoned this attempt.
+                next_request = world.now + self.plan.max_election_timeout * MILLISECOND
+                self.operator.begin(Transfer(0, name))
+            world.run(world.now + self.plan.tick * MILLISECOND)
+        return True
 
     def await_leader(self) -> None:
         """Wait for the group to settle, and then until all healed members follow the same leader.
@@ -310,10 +377,11 @@ class Probe:
         if target not in self.core:
             self._turn += 1
             target = self.core[self._turn % len(self.core)]
-        self.world.call(target, self.command, self.on_reply, self.clients.timeout)
+        self.world.call(target, self.command, partial(self._on_reply, target), self.clients.timeout)
 
-    def on_reply(self, response: object) -> None:
+    def _on_reply(self, member: str, response: object) -> None:
         """Record a successful response, or schedule a retry."""
+        self.clients.last_exchange = Exchange(self.world.now, member, self.command, response)
         if isinstance(response, Done):
             self.output = response
             self.clients.check(self.command, response, self._required)

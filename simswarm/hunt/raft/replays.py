@@ -36,6 +36,14 @@ class _CopiedMessage(NamedTuple):
     fault: Replay
 
 
+class _ActiveReplay(NamedTuple):
+    fault: Replay
+    tags: bytes
+    """The tags of the messages to copy; empty for all."""
+    targets: tuple[str, ...]
+    """The members whose incoming messages are copied."""
+
+
 class MessageReplayer:
     """Copies messages while a `Replay` fault is active, and delivers the copies later."""
 
@@ -44,21 +52,20 @@ class MessageReplayer:
         self._world = world
         self._entropy = entropy
         self._copies_left = MAX_COPIES
-        self._open: list[tuple[Replay, bytes]] = []
-        """The active faults, each with the message tags that it copies (empty for all)."""
-        self._durable: dict[tuple[str, int], int] = {}
-        """(Member, boot) → its newest durable write."""
+        self._open: list[_ActiveReplay] = []
+        self._durable: dict[tuple[str, int, int], None] = {}
+        """Member, boot and token of each durable write. Writes to two files end in any order."""
         self.heard = 0
         """The number of copies that were delivered."""
 
-    def begin(self, fault: Replay) -> None:
-        """Start duplicating the messages that match a `Replay` fault."""
+    def begin(self, fault: Replay, targets: tuple[str, ...]) -> None:
+        """Start duplicating the messages to `targets` that match a `Replay` fault."""
         tags = b"" if fault.message == ANY else get_message_tags([fault.message])
-        self._open.append((fault, tags))
+        self._open.append(_ActiveReplay(fault, tags, targets))
 
     def end(self, fault: Replay) -> None:
         """Stop duplicating messages for a fault; scheduled copies are still delivered."""
-        self._open = [(active, tags) for active, tags in self._open if active is not fault]
+        self._open = [active for active in self._open if active.fault is not fault]
 
     def stop(self) -> None:
         """End all replays, and drop the copies that are still to be delivered."""
@@ -68,7 +75,7 @@ class MessageReplayer:
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Schedule duplicates of a member's outgoing messages while a replay fault is active."""
         if type(input) is Written and input.error is None:
-            self._durable[host.name, host.boot_number] = input.token
+            self._durable[host.name, host.boot_number, input.token] = None
         if not self._open:
             return
         for effect in effects:
@@ -76,8 +83,8 @@ class MessageReplayer:
                 self._copy_message(host, effect)
 
     def _copy_message(self, host: Host, send: Send) -> None:
-        for fault, tags in self._open:
-            if tags and peek_tag(send.frame) not in tags:
+        for fault, tags, targets in self._open:
+            if send.target not in targets or (tags and peek_tag(send.frame) not in tags):
                 continue
             if self._copies_left > 0 and self._entropy.integer(1, 100) <= fault.share:
                 self._copies_left -= 1
@@ -86,8 +93,8 @@ class MessageReplayer:
 
     def _deliver_copy(self, copy: _CopiedMessage) -> None:
         target = self._world.hosts.get(copy.send.target)
-        durable = self._durable.get((copy.source, copy.boot), 0)
-        if self._copies_left < 0 or target is None or not target.up or copy.send.after > durable:
+        was_sent = not copy.send.after or (copy.source, copy.boot, copy.send.after) in self._durable
+        if self._copies_left < 0 or target is None or not target.up or not was_sent:
             return
         self.heard += 1
         self._tracker.record_effect(copy.fault)

@@ -29,9 +29,11 @@ from simswarm.check.history import Operation
 from simswarm.check.raft.rules import is_quorum
 from simswarm.hunt.raft.clients import Clients
 from simswarm.hunt.raft.kv_state_machine import decode_kv_response
+from simswarm.hunt.raft.last_state import LastState, capture_last_state
 from simswarm.hunt.raft.missed_faults import MissedFault
 from simswarm.hunt.raft.nemesis import Nemesis
 from simswarm.hunt.raft.node import HuntNode, MemberBooter, build_members
+from simswarm.hunt.raft.operator import SentRequest
 from simswarm.hunt.raft.oracles import Oracles
 from simswarm.hunt.raft.plan import Plan, raft_id
 from simswarm.hunt.raft.recovery import (
@@ -42,6 +44,7 @@ from simswarm.hunt.raft.recovery import (
     read_all_registers,
 )
 from simswarm.hunt.raft.reference import MembershipTracker
+from simswarm.hunt.raft.user_invariant import InvariantError, InvariantFunction, UserInvariant
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.raft.watchdog import watchdog
 from simswarm.swarm.base.entropy import Entropy
@@ -68,8 +71,8 @@ profile.
 """
 PASSED, VIOLATED, NOT_RECOVERABLE, UNKNOWN = "passed", "violated", "not recoverable", "unknown"
 UNCHECKED = "unchecked"
-OracleSet = Literal["all", "client"]
-"""The checks to run: `all`, or `client` for black-box checks of responses and exceptions only."""
+OracleSet = Literal["all", "clients"]
+"""The checks to run: `all`, or `clients` for black-box checks of responses and exceptions only."""
 
 
 @dataclass(frozen=True)
@@ -117,6 +120,14 @@ class Outcome:
     """The faults that had no effect, each with the reason; empty after a violation."""
     unmet_premises: frozenset[str] = frozenset()
     """Descriptions of the scenario's preconditions that the run didn't meet."""
+    assertion: AssertionError | None = field(default=None, compare=False)
+    """The failed assertion behind the violation, if the user's invariant has raised one."""
+    is_ended_by_user: bool = False
+    """True if the violated invariant is the user's own."""
+    requests: tuple[SentRequest, ...] = ()
+    """The operator's requests, if the trace was requested."""
+    last_state: LastState = field(default_factory=LastState)
+    """The state in which the run ended, if the trace was requested."""
 
     @property
     def at(self) -> float:
@@ -134,9 +145,11 @@ def play(
     *,
     keep_trace: bool = False,
     oracles: OracleSet = "all",
+    invariant: InvariantFunction | None = None,
     digest: bool = True,
     level: Level = "normal",
     record_steps: tuple[int, int] | None = None,
+    last_step: int | None = None,
 ) -> Outcome:
     """Run a plan on simswarm's Raft implementation, and return the outcome.
 
@@ -144,12 +157,26 @@ def play(
         plan: The settings and faults.
         keep_trace: True to include the trace in the outcome.
         oracles: The set of checks to run.
+        invariant: A further check, which is called after every step.
         digest: True to compute the execution digest.
         level: The trace's level of detail.
         record_steps: The first and last step to record in detail, for comparing two runs.
+        last_step: The number of the step after which to end the run with a violation, in order to
+            repeat a run without the `invariant` that has ended it.
+
+    Raises:
+        Exception: Any error of `invariant`, except an `AssertionError`.
     """
-    hunt = _BuiltinRaftTrial(plan, oracles, digest=digest, level=level, record_steps=record_steps)
-    return hunt.run_plan(keep_trace=keep_trace)
+    hunt = _BuiltinRaftTrial(
+        plan, oracles, invariant, digest=digest, level=level, record_steps=record_steps
+    )
+    if last_step is not None:
+        world = hunt.world
+        world.observers.append(UserInvariant(lambda _: world.steps < last_step, world.hosts))
+    try:
+        return hunt.run_plan(keep_trace=keep_trace)
+    except InvariantError as wrapped:
+        raise wrapped.error from None
 
 
 class Trial:
@@ -205,6 +232,7 @@ class Trial:
             entry=violation.entry,
             values=violation.values,
             cause=violation.cause,
+            assertion=violation.assertion,
             missed_faults=missed,
         )
 
@@ -264,6 +292,7 @@ class _BuiltinRaftTrial(Trial):
         self,
         plan: Plan,
         oracle_set: OracleSet,
+        invariant: InvariantFunction | None,
         *,
         digest: bool,
         level: Level,
@@ -281,6 +310,12 @@ class _BuiltinRaftTrial(Trial):
         if oracle_set == "all":
             self.oracles = Oracles(lambda: world.now, plan, self.nemesis.cuts, world)
         world.observers.extend((self.oracles, self.nemesis))
+        self._user_checks = Checks()
+        if invariant is not None:
+            observer = UserInvariant(invariant, world.hosts)
+            world.observers.append(observer)
+            self._user_checks = observer.checks
+        self._counters_before_transfers: dict[str, int] | None = None
         machines = build_members(plan)
         settings = RaftSettings(tick=plan.tick * MILLISECOND)
         for name in plan.machines:
@@ -294,13 +329,20 @@ class _BuiltinRaftTrial(Trial):
         """Run the plan until it ends or an invariant is violated, and return the outcome."""
         outcome = super().run_plan(keep_trace=keep_trace)
         checked = self.oracles.checked if isinstance(self.oracles, Oracles) else {}
+        for checks in (self.clients.checks, self._recovery_checks, self._user_checks):
+            checked |= checks.counts
         _, config = self.oracles.reference.configs[-1]
         names = [f"m{id}" for id in sorted(members.member_ids(config))]
         if outcome.verdict == NOT_RECOVERABLE:
             outcome = replace(outcome, message=self._explain_missing_quorum())
+        if keep_trace:
+            last_state = capture_last_state(self.world, self.clients)
+            requests = tuple(self.nemesis.operator.sent)
+            outcome = replace(outcome, last_state=last_state, requests=requests)
         return replace(
             outcome,
-            checked=checked | self.clients.checks.counts | self._recovery_checks.counts,
+            is_ended_by_user=outcome.invariant in self._user_checks.counts,
+            checked=checked,
             members={name: self.world.host(name).raft_progress for name in names},
             checkpoints=tuple(self.world.checkpoints),
             recorded_steps=tuple(self.world.recorded_steps),
@@ -311,7 +353,7 @@ class _BuiltinRaftTrial(Trial):
         try:
             with watchdog():
                 return self._run_faults_and_recovery()
-        except InvariantViolated:
+        except (InvariantViolated, InvariantError):
             raise
         except Exception as error:
             # No injected fault justifies a failed assertion or any other exception in a member.
@@ -343,10 +385,16 @@ class _BuiltinRaftTrial(Trial):
             if has_reconnected and not self.nemesis.isolate_from_leader():
                 recovery.await_leader()
             recovery.check_leader_stability()
+        if plan.transfer_to_all and inside:
+            # These transfers and elections are not situations that the faults have reached.
+            self._counters_before_transfers = self.collect_counters()
+            recovery.check_every_voter_can_lead()
         return PASSED if clients.check_history() else UNKNOWN
 
     def collect_counters(self) -> dict[str, int]:
         """Return the run's statistics, such as the numbers of elections and injected faults."""
+        if self._counters_before_transfers is not None:
+            return self._counters_before_transfers
         nemesis = self.nemesis
         counts = {**self.oracles.counters, **nemesis.fired}
         counts["operations"] = len(self.clients.history)

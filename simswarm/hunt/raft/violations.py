@@ -24,6 +24,7 @@ class InvariantViolated(Exception):
         cause: str = "",
         entry: int | None = None,
         values: Iterable[object] = (),
+        assertion: AssertionError | None = None,
     ) -> None:
         super().__init__(f"{invariant}: {message}")
         self.invariant = invariant
@@ -31,6 +32,7 @@ class InvariantViolated(Exception):
         self.wrong_response = wrong_response
         self.cause = cause
         self.entry = entry
+        self.assertion = assertion
         self.values = tuple(value for value in values if isinstance(value, str) and value)
 
 

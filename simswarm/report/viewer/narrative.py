@@ -19,6 +19,8 @@ MAX_MILESTONES = 21
 MAX_RELATED = 12
 """Maximum number of steps that involve the log entry or values named in the violation."""
 LAST = 8
+MAX_DECISIVE = 8
+"""The number of steps in a brief summary."""
 MAX_WIDTH = 300
 """Maximum line length; longer lines are truncated."""
 _INDENT = " " * 18
@@ -35,34 +37,54 @@ class Transcript:
     """The indexes of the steps that the summary must include."""
     violating_step: int | None = None
     """The index of the step that shows the violation, if the run continued after it."""
+    final_states: Mapping[str, NodeState] = field(default_factory=dict)
+    """The members' states at the end, which take precedence over those in the steps."""
 
 
-def narrate(transcript: Transcript, entry: int | None, values: Sequence[str]) -> Iterator[str]:
+def narrate(
+    transcript: Transcript, entry: int | None, values: Sequence[str], *, is_brief: bool = False
+) -> Iterator[str]:
     """Yield the lines of a run's summary.
 
     Args:
         transcript: The run's steps.
         entry: The index of the log entry that the violation concerns, or None.
         values: The register values that the violation concerns.
+        is_brief: True to list only the transcript's highlights.
     """
+    end = None if transcript.violating_step is None else transcript.violating_step + 1
+    selected = [] if is_brief else _select_steps(transcript.steps[:end], entry, values)
     for line in (
-        *_format_steps(transcript, entry, values),
+        *_format_steps(transcript.steps, sorted({*selected, *transcript.highlights})),
         "in the end",
         *_format_final_states(transcript),
     ):
         yield truncate_with_ellipsis(line, MAX_WIDTH)
 
 
-def _format_steps(
-    transcript: Transcript, entry: int | None, values: Sequence[str]
-) -> Iterator[str]:
-    steps = transcript.steps
+def find_last_decisive_steps(steps: Sequence[Step]) -> list[int]:
+    """Return the indexes of the very last step, and of the last steps that had an effect.
+
+    A run that fails to make progress ends with many seconds of heartbeats, which explain nothing.
+    """
+    changes = describe_state_changes(steps)
+    decisive = [
+        number
+        for number, step in enumerate(steps)
+        if changes[number]
+        or step.fault
+        or (step.notable and (step.sent or step.received is None))
+        or number == len(steps) - 1
+    ]
+    return decisive[-MAX_DECISIVE:]
+
+
+def _format_steps(steps: Sequence[Step], numbers: Sequence[int]) -> Iterator[str]:
     changes = describe_state_changes(steps)
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
-    end = len(steps) if transcript.violating_step is None else transcript.violating_step + 1
-    for number in sorted({*_select_steps(steps[:end], entry, values), *transcript.highlights}):
+    for number in numbers:
         step, skipped, shown = steps[number], number - shown - 1, number
         if skipped:
             yield f"{'…':>10} {skipped} {'step' if skipped == 1 else 'steps'}"
@@ -127,6 +149,7 @@ def _take_head_and_tail(numbers: list[int], limit: int) -> list[int]:
 
 def _format_final_states(transcript: Transcript) -> Iterator[str]:
     states = {step.node: step.state for step in transcript.steps if step.state}
+    states |= transcript.final_states
     for name in sorted({*states, *transcript.final}):
         state = states.get(name, NodeState(DOWN))
         if state.role == DOWN:

@@ -1102,7 +1102,8 @@ class ProtocolPage {
       html("ul", "effects", step.details?.map((detail) => html("li", {}, detail)), sent),
       this.hasStates && [
         step.states.map((state, n) => state && memberCard(this.nodes[n], state, logs[n], longest)),
-        html("p", "muted", "A box is an entry with its term; solid if committed."),
+        html("p", "muted", "A box is an entry with its term; solid if committed.",
+          step.states.some((state) => state?.configs) && " A round one is a configuration entry."),
       ]);
   }
 }
@@ -1121,15 +1122,18 @@ function entryBox(index, term, commit) {
 
 /** Draw a member with the end of its log. Equal indexes of all members are in one column. */
 function memberCard(name, state, log, longest) {
-  const { role, commit, compacted } = state;
+  const { role, commit, compacted, membership, configs = {} } = state;
   const last = compacted + log.length;
   const behind = Math.floor((longest - last) / LOG_ENTRIES) * LOG_ENTRIES;
   const base = Math.max(0, longest - behind - LOG_ENTRIES);
   const entries = [];
+  const changes = [];
   for (let index = Math.max(base, compacted) + 1; index <= last; index++) {
     const term = log[index - compacted - 1];
-    const title = entryTitle(index, term, commit);
-    entries.push(html("div", { role: "img", title, style: { "grid-column": index - base } }, entryBox(index, term, commit)));
+    const change = configs[index];
+    const title = entryTitle(index, term, commit) + (change ? `: ${change}` : "");
+    if (change) changes.push(html("p", "muted", `entry ${index}: ${change}`));
+    entries.push(html("div", { class: change ? "config" : "", role: "img", title, style: { "grid-column": index - base } }, entryBox(index, term, commit)));
   }
   const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
   let index = compacted;
@@ -1140,8 +1144,10 @@ function memberCard(name, state, log, longest) {
   return html("div", `node${role === "down" ? " off" : ""}${role === "leader" ? " leads" : ""}`,
     html("div", "name", html("h3", {}, name), roleBadge(state)),
     (role !== "down" || last > 0) && html("p", "muted", `${last ? `last index ${last}` : "empty log"} · commit index ${commit}`),
+    membership && html("p", "muted", membership),
     earlier.length > 0 && html("p", "muted", `earlier entries: ${earlier.join(", ")}`),
-    html("div", "log", entries));
+    html("div", "log", entries),
+    changes);
 }
 
 if (document.getElementById("data")) {

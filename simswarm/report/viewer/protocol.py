@@ -108,10 +108,15 @@ def _serialize_steps(
 
 
 def _serialize_state(state: NodeState) -> dict[str, object]:
-    return {
+    serialized: dict[str, object] = {
         "role": state.role,
         "term": state.term,
         "commit": state.commit,
         "compacted": state.compacted,
         "log": [[term, len(list(entries))] for term, entries in groupby(state.log)],
     }
+    if state.membership:
+        serialized["membership"] = state.membership
+    if state.config_entries:
+        serialized["configs"] = {str(index): text for index, text in state.config_entries}
+    return serialized

@@ -28,8 +28,9 @@ _INPUTS = {
     "Call": "handles a client's request",
 }
 _FAULT_KINDS = frozenset(("node.left", *(kind.name for kind in SCHEMA["faults"])))
-_VOTES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply")
-"""The vote message types. They are always shown, even if they change no state."""
+_NOTABLE_MESSAGES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply", "TimeoutNow")
+"""The message types of elections. They are always shown, even if they change no state."""
+_CLIENT_KINDS = ("client.answer", "operator.request")
 
 
 def build_raft_page(
@@ -71,10 +72,8 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
                 state = states[node] = replace(states[node], role=DOWN)
             steps.append(Step(first.t_ns, node, text, state, fault=True))
             continue
-        if first.kind == "client.answer":
-            request = f"client {first.get('client')}: {first.get('request')}"
-            output = truncate_to_one_line(first.get("output"))
-            steps.append(Step(first.t_ns, node, f"answers {request} → {output}", notable=True))
+        if first.kind in _CLIENT_KINDS:
+            steps.append(Step(first.t_ns, node, _describe_client_record(first), notable=True))
             continue
         before = states[node]
         for record in group:
@@ -94,18 +93,18 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             received, text = first.get("id"), _format_message(first)
         else:
             received, text = None, _describe_step_trigger(before, after, group)
-        notable = any(record.get("message", None) in _VOTES for record in group)
+        notable = any(record.get("message", None) in _NOTABLE_MESSAGES for record in group)
         state = None if after is before else after
         steps.append(Step(first.t_ns, node, text, state, received, sent, notable=notable))
     return steps
 
 
 def _group_by_step(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
-    """Yield the records of each step. Each fault and each client response is its own group."""
+    """Yield the records of each step. Each fault, request and response is its own group."""
     group: list[TraceRecord] = []
     for record in records:
         is_message = record.kind in ("net.sent", "net.delivered") and record.get("summary")
-        stands_alone = record.kind == "client.answer" or bool(describe_fault(record))
+        stands_alone = record.kind in _CLIENT_KINDS or bool(describe_fault(record))
         if not (is_message or stands_alone or record.kind == "raft.log"):
             continue
         starts_step = stands_alone or record.kind == "net.delivered"
@@ -133,13 +132,31 @@ def describe_fault(record: TraceRecord) -> str:
             return ""
 
 
+def _describe_client_record(record: TraceRecord) -> str:
+    if record.kind == "operator.request":
+        return f"is asked by the operator to {record.get('request')}"
+    request = f"client {record.get('client')}: {record.get('request')}"
+    return f"answers {request} → {truncate_to_one_line(record.get('output'))}"
+
+
 def _apply_record_to_node_state(state: NodeState, record: TraceRecord) -> NodeState:
     if record.kind != "raft.log":
         return state
     compacted = record.get("compacted")
     kept = state.log[compacted - state.compacted :][: record.get("from") - 1 - compacted]
-    log = (*kept, *record.get("terms"))
-    return NodeState(record.get("role"), record.get("term"), log, record.get("commit"), compacted)
+    configs = [entry for entry in state.config_entries if compacted < entry[0] < record.get("from")]
+    for change in record.get("changes", ()):
+        index, _, text = change.partition("=")
+        configs.append((int(index), text))
+    return NodeState(
+        role=record.get("role"),
+        term=record.get("term"),
+        log=(*kept, *record.get("terms")),
+        commit=record.get("commit"),
+        compacted=compacted,
+        membership=record.get("membership", ""),
+        config_entries=tuple(configs),
+    )
 
 
 def _format_message(message: TraceRecord) -> str:

@@ -26,6 +26,10 @@ class NodeState:
     commit: int = 0
     compacted: int = 0
     """The last index that a snapshot has replaced."""
+    membership: str = ""
+    """A description of the node's voters and learners; empty if they are unknown."""
+    config_entries: tuple[tuple[int, str], ...] = ()
+    """The index of each configuration entry in `log`, and a description of its change."""
 
     @property
     def last_index(self) -> int:
@@ -116,12 +120,25 @@ def _describe_node_state_change(before: NodeState, after: NodeState) -> str:
         if kept < before.last_index:
             parts.append(f"deletes {_format_log_entry_range(kept + 1, before.last_index)}")
         if kept < after.last_index:
-            parts.append(f"appends {_format_log_entry_range(kept + 1, after.last_index)}")
+            parts.append(f"appends {_describe_entries_from(kept + 1, after)}")
     if after.commit > before.commit:
         parts.append(f"commits up to {after.commit}")
     elif after.commit < before.commit:
         parts.append(f"lowers its commit index from {before.commit} to {after.commit}")
+    if after.membership != before.membership:
+        parts.append(f"now has {after.membership}")
     return ", ".join(parts)
+
+
+def _describe_entries_from(first: int, state: NodeState) -> str:
+    """Name the entries up to the end of the log, and the membership changes among them."""
+    entries = _format_log_entry_range(first, state.last_index)
+    changes = [
+        text if first == state.last_index else f"{index}: {text}"
+        for index, text in state.config_entries
+        if index >= first
+    ]
+    return f"{entries} ({'; '.join(changes)})" if changes else entries
 
 
 def _last_common_index(before: NodeState, after: NodeState) -> int:

@@ -809,6 +809,8 @@ class Replay(FrozenModel):
     message: Text = "any"
     share: Share | None = None
     """The percentage of messages to duplicate; by default all."""
+    target: Targets | None = None
+    """The members whose incoming messages are duplicated; by default all."""
 
 
 class Heal(ShorthandModel):

@@ -142,11 +142,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "raft.log",
-            "from terms commit compacted role term input",
-            "In simulation: a manager boots, or its log, commit index, role or term changes: "
-            "entries with these terms replace all entries from index `from` on. A snapshot has "
-            "replaced the entries up to `compacted`; `input` is the kind of the step's input, such"
-            " as `TimerFired`",
+            "from terms commit compacted role term input membership changes",
+            "In simulation: a manager boots, or its log, commit index, role, term or `membership` "
+            "changes: entries with these terms replace all entries from index `from` on. A "
+            "snapshot has replaced the entries up to `compacted`; `input` is the kind of the step's"
+            " input, such as `TimerFired`; `changes` has `INDEX=TEXT` for new configuration "
+            "entries",
             is_full_only=True,
         ),
     ),
@@ -460,6 +461,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "client.answer",
             "client request output",
             "In hunts of Raft alone: a member has responded to a client's read or write",
+            is_full_only=True,
+        ),
+        Kind(
+            "operator.request",
+            "request",
+            "In hunts of Raft alone: the operator sends a request",
             is_full_only=True,
         ),
         Kind(

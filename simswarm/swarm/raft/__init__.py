@@ -7,6 +7,7 @@ only `simswarm.swarm.base`.
 """
 
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.raft import quorum
 from simswarm.swarm.raft.config import RaftConfig
 from simswarm.swarm.raft.log import Log, after_snapshot
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
@@ -80,4 +81,5 @@ __all__ = [
     "TimeoutNow",
     "Transition",
     "after_snapshot",
+    "quorum",
 ]

@@ -1,9 +1,36 @@
-"""Describes the content of each message between Raft members in one line, for the trace."""
+"""Describes each Raft message, configuration and membership change in one line, for the trace."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from simswarm.swarm.raft import messages as raft
+from simswarm.swarm.raft.membership import ChangeKind, ConfChange
 from simswarm.swarm.wire.consensus import MemberRemoved, SnapshotChunk, SnapshotStatus
+
+GetName = Callable[[raft.RaftID], str]
+_CHANGE_VERBS = {
+    ChangeKind.ADD_VOTER: "add voter",
+    ChangeKind.ADD_LEARNER: "add learner",
+    ChangeKind.REMOVE: "remove",
+}
+
+
+def summarize_membership(membership: raft.Membership, get_name: GetName) -> str:
+    """Summarize a configuration in one line, such as `voters m1 m2, learners m3`."""
+    groups = {
+        "voters": membership.voters,
+        "outgoing voters": membership.outgoing,
+        "learners": membership.learners,
+    }
+    parts = [f"{label} {' '.join(map(get_name, ids))}" for label, ids in groups.items() if ids]
+    return ", ".join(parts) or "no voters"
+
+
+def summarize_change(change: ConfChange, get_name: GetName) -> str:
+    """Summarize a membership change in one line, such as `remove m2 and add voter m4`."""
+    parts = [f"{_CHANGE_VERBS[part.kind]} {get_name(part.id)}" for part in change.changes]
+    return " and ".join(parts) or "leave the joint configuration"
 
 
 def summarize_raft_message(message: object) -> str | None:

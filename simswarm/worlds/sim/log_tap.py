@@ -7,12 +7,17 @@ such as `raft.role`, are performed.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Effect, Input
+from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.raft import EntryKind
+from simswarm.swarm.raft.membership import decode_change
 from simswarm.swarm.raftmember.consensus import Consensus
+from simswarm.swarm.raftmember.group import decode_members
+from simswarm.swarm.wire.summaries import summarize_change, summarize_membership
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.recorder import Recorder
 
@@ -25,7 +30,27 @@ class _RecordedLog:
     terms: dict[int, int] = field(default_factory=dict)
     """The term of each log entry, by index."""
     last_index: int = 0
-    position: tuple[int, ...] = ()
+    position: tuple[object, ...] = ()
+    names: dict[int, str] = field(default_factory=dict)
+    """The names of the members that entries add. The group has them only once they are applied."""
+
+    def get_name(self, id: int) -> str:
+        """Return the name of the member with this Raft id."""
+        known = self.member.group.members.get(id)
+        return self.names.get(id, f"#{id}") if known is None else known.name
+
+    def describe_config_entries(self, first: int) -> Iterator[str]:
+        """Yield `INDEX=TEXT` for each configuration entry from the index `first` on."""
+        for entry in self.member.raw.raft.log.entries(first):
+            if entry.kind is not EntryKind.CONFIG:
+                continue
+            try:
+                change = decode_change(entry.data)
+                self.names |= {new.raft_id: new.name for new in decode_members(change.context)}
+            except StorageCorrupt:  # Tracing must not end a run earlier than the member would.
+                yield f"{entry.index}=unreadable"
+            else:
+                yield f"{entry.index}={summarize_change(change, self.get_name)}"
 
 
 class LogTap:
@@ -62,6 +87,7 @@ class LogTap:
             log.compacted_index,
             raft.role,
             raft.term,
+            raft.membership,
         )
         if position == recorded.position:
             return
@@ -83,5 +109,7 @@ class LogTap:
             ("role", raft.role.name.lower()),
             ("term", raft.term),
             ("input", cause),
+            ("membership", summarize_membership(raft.membership, recorded.get_name)),
+            ("changes", tuple(recorded.describe_config_entries(last_match + 1))),
         )
         self._recorder.record(host.name, "raft.log", fields)

@@ -1,7 +1,7 @@
 """A hunt finds its planted bug, and the same hunt passes on the correct code.
 
-Each seed is known to find its bug, and each bug is in a different mechanism. A change to plan
-generation invalidates the seeds: `simswarm hunt --mutant ID` finds a new one.
+Each seed is known to find its bug, and each bug is in a different mechanism. A change to the
+generation of sparse plans invalidates the seeds.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.raft.draw import generate_plan
+from simswarm.hunt.raft.draw import generate_sparse_plan
 from simswarm.hunt.raft.run import play
 from tests.hunt.raft_mutants import RAFT_MUTANTS
 
@@ -29,7 +29,7 @@ SEEDS = {
 @pytest.mark.parametrize(("id", "seed"), SEEDS.items())
 @pytest.mark.slow
 def test_a_hunt_finds_the_bug_and_nothing_else(id, seed):
-    plan = generate_plan(seed, "swarm")
+    plan = generate_sparse_plan(seed, "swarm")
     with planted(id):
         found = play(plan)
     assert found.violated
@@ -52,4 +52,4 @@ BEGINNINGS = {
 )
 def test_a_bug_is_detected_at_its_cause_not_at_its_symptom(id, seed, invariant):
     with planted(id):
-        assert play(generate_plan(seed, "swarm")).invariant == invariant
+        assert play(generate_sparse_plan(seed, "swarm")).invariant == invariant

@@ -29,6 +29,7 @@ from simswarm.swarm.raft.messages import (
     ReadProbe,
     RequestVote,
     RequestVoteReply,
+    TimeoutNow,
 )
 from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raft.raft import Raft
@@ -390,3 +391,18 @@ bug(
     changes="swarm.raft.quorum.majority",
     rule="PAPER 5.2: more than half",
 )(lambda _, voters: max(1, voters // 2))
+
+
+@bug(
+    "E34",
+    "the target of a leadership transfer starts with a pre-vote, which the others refuse",
+    caught_by=("every voter can lead",),
+    changes="swarm.raft.candidate.on_timeout_now",
+    rule="THESIS 3.10: the target starts an election at once",
+    report="https://github.com/canonical/raft/pull/205",
+)
+def _pre_vote_on_transfer(original: Any, raft: Raft, message: TimeoutNow) -> None:
+    if raft.config.pre_vote:
+        candidate.campaign(raft)
+    else:
+        original(raft, message)

@@ -29,11 +29,13 @@ from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.rawnode import RawNode
 from simswarm.swarm.raftmember.group import Capture
 from simswarm.swarm.raftmember.snapshots import (
+    SnapshotReceiver,
     Snapshotter,
     _SnapshotOrigin,
     encode_snapshot_records,
     snapshot_file_name,
 )
+from simswarm.swarm.wire.consensus import SnapshotChunk
 
 WRONG_STATES = (
     "snapshots match the log",
@@ -264,3 +266,21 @@ def _compact_log_beyond_snapshot(_: Any, node: RawNode, index: int) -> None:
 def _mark_unwritten_snapshot_durable(original: Any, log: Log, snapshot: Snapshot) -> None:
     original(log, snapshot)
     log.persisted = snapshot.index
+
+
+@bug(
+    "N17",
+    "a half-received snapshot blocks all later snapshots of its sender",
+    caught_by=("members catch up", "no follower is stuck", "progress"),
+    changes="swarm.raftmember.snapshots.SnapshotReceiver.add_chunk",
+    rule="PAPER fig. 13, InstallSnapshot 2: the first chunk begins a new snapshot",
+    report="https://github.com/camunda/camunda/issues/4784",
+)
+def _keep_partial_snapshot(original: Any, receiver: SnapshotReceiver, chunk: SnapshotChunk) -> Any:
+    partial = receiver._by_source.get(chunk.source)
+    if partial is not None and (chunk.term, chunk.index) != (
+        partial.first.term,
+        partial.first.index,
+    ):
+        return None
+    return original(receiver, chunk)

@@ -527,6 +527,19 @@ def test_1000_tasks_on_100_nodes_are_a_small_and_fast_grid(visit):
     assert max(median_seeks(tab, drag, 100)) < 50
 
 
+def test_the_panel_shows_voters_and_configuration_entries_only_if_they_are_known(visit):
+    plain = NodeState("leader", 1, (1, 1, 1), 1)
+    tab = visit(build_protocol_page(Heading("lab"), ["m1"], [Step(0, "m1", "boots", plain)]))
+    assert not re.search("voters|configuration", tab.inner_text("main"))
+    state = replace(plain, membership="voters m1 m2", config_entries=((2, "remove m2"),))
+    tab = visit(build_protocol_page(Heading("hunt"), ["m1"], [Step(0, "m1", "boots", state)]))
+    assert re.search("voters m1 m2.*entry 2: remove m2", tab.inner_text(".node"), re.DOTALL)
+    radii = tab.locator(".log .task").evaluate_all(
+        "boxes => boxes.map(box => getComputedStyle(box).borderRadius)"
+    )
+    assert radii[0] == radii[2] != radii[1]
+
+
 def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
     nodes = ["a", "b", "c"]
     steps = [

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from unittest.mock import ANY
 
 import pytest
 
@@ -19,6 +20,7 @@ from simswarm.report.viewer.steps import (
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.raft import EntryKind
 from simswarm.worlds.sim.network.streams import Datagrams
 from simswarm.worlds.sim.recorder import trace_digest
 
@@ -84,8 +86,19 @@ def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, ch
             raft = host.node.manager.replica.consensus.raw.raft
             log, role = tuple(entry.term for entry in raft.log.entries()), raft.role.name.lower()
             assert states[name] == NodeState(
-                role, raft.term, log, raft.commit, raft.log.compacted_index
+                role,
+                raft.term,
+                log,
+                raft.commit,
+                raft.log.compacted_index,
+                "voters m1 m2 m3",
+                ANY,
             )
+            configs = [
+                entry.index for entry in raft.log.entries() if entry.kind is EntryKind.CONFIG
+            ]
+            assert [index for index, _ in states[name].config_entries] == configs
+            assert not any("#" in text for _, text in states[name].config_entries)
     assert any(change in words for words in describe_state_changes(steps))
 
 
@@ -135,3 +148,17 @@ def test_the_steps_of_a_hunt_include_faults_replays_and_responses_to_clients():
     deliveries = Counter(step.received for step in steps if step.received is not None)
     assert max(deliveries.values()) == 2
     assert any(step.text.startswith("answers client 1: ") for step in steps)
+
+
+def test_the_steps_of_a_hunt_show_a_membership_change_from_request_to_effect():
+    run = simswarm.run(
+        "simswarm: 1\ncluster: {workers: 0, network: perfect, raft: {tick: 50ms}}\n"
+        "events: [{at: 1s, raft: {do: replace, target: m2, by: m4}}]\n"
+        "x-hunt: {fault_phase: 1100ms, clients: 0, spares: 1}\n"
+    )
+    steps = extract_raft_steps(run._recording().records)
+    assert "is asked by the operator to remove m2 and add voter m4" in [step.text for step in steps]
+    changes = "\n".join(describe_state_changes(steps))
+    assert "appends entry 2 (remove m2 and add voter m4)" in changes
+    assert "now has voters m1 m3 m4, outgoing voters m1 m2 m3" in changes
+    assert "(leave the joint configuration)" in changes

@@ -1,0 +1,82 @@
+"""Captures the state in which a Raft fuzzing run has ended, for the report of a failure.
+
+The state is printed by `report/viewer/narrative.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from simswarm.hunt.raft.clients import Clients, Exchange
+from simswarm.hunt.raft.kv_state_machine import APPEND, WRITE, Done, Expired, Redirect
+from simswarm.hunt.raft.node import HuntNode
+from simswarm.hunt.raft.plan import member_name
+from simswarm.report.story import truncate_to_one_line
+from simswarm.report.viewer.steps import DOWN, NodeState
+from simswarm.swarm.raft import Raft, Role
+from simswarm.swarm.wire.summaries import summarize_membership
+from simswarm.worlds.sim.world import World
+
+
+@dataclass(frozen=True)
+class LastState:
+    """The state of the members and clients when a run ended."""
+
+    members: Mapping[str, NodeState] = field(default_factory=dict)
+    """The role, term and log of each member that was ever started."""
+    details: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Further lines about each running member, such as its voters."""
+    response: str | None = None
+    """A description of the last response that a client got, if there was one."""
+
+
+def capture_last_state(world: World, clients: Clients) -> LastState:
+    """Read the state from the members themselves: the trace lacks a step that has raised."""
+    members = {}
+    details = {}
+    for name, host in world.hosts.items():
+        if isinstance(host.node, HuntNode):
+            raft = host.node.raw.raft
+            terms = tuple(entry.term for entry in raft.log.entries())
+            role = raft.role.name.lower()
+            members[name] = NodeState(role, raft.term, terms, raft.commit, raft.log.compacted_index)
+            details[name] = tuple(_describe_member(raft))
+        elif host.boot_number:
+            members[name] = NodeState(DOWN)
+    exchange = clients.last_exchange
+    return LastState(members, details, None if exchange is None else _describe_exchange(exchange))
+
+
+def _describe_member(raft: Raft) -> Iterator[str]:
+    parts = [f"applied up to {raft.applied}", summarize_membership(raft.membership, member_name)]
+    if raft.transferee:
+        parts.append(f"transferring leadership to {member_name(raft.transferee)}")
+    elif raft.leader and raft.role is not Role.LEADER:
+        parts.append(f"follows {member_name(raft.leader)}")
+    yield "; ".join(parts)
+    followers = [
+        f"{member_name(id)} {progress.match} ({progress.state.name.lower()})"
+        for id, progress in raft.progress.items()
+        if id != raft.id
+    ]
+    if raft.role is Role.LEADER and followers:
+        yield f"match indexes: {', '.join(followers)}"
+
+
+def _describe_exchange(exchange: Exchange) -> str:
+    match exchange.response:
+        case Done(index=index) if exchange.command.op in (WRITE, APPEND):
+            result = f"succeeded at index {index}"
+        case Done(output=output, index=index):
+            result = f"succeeded at index {index} with {truncate_to_one_line(repr(output))}"
+        case Redirect(leader=""):
+            result = "was refused, no leader is known"
+        case Redirect(leader=leader):
+            result = f"was refused, the leader is {leader}"
+        case Expired():
+            result = "was refused, the session has expired"
+        case _:
+            result = "timed out, or the member was down"
+    request = f"{exchange.command.op} {exchange.command.key}".rstrip()
+    return f"at {exchange.t / 1e9:.3f}s, '{request}' to {exchange.member} {result}"
