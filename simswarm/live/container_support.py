@@ -20,10 +20,14 @@ from simswarm.live.containers import (
 from simswarm.live.fault_support import Finding
 from simswarm.live.hosts.plan import UnusableImage
 from simswarm.live.specs import list_services
-from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
 from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.images import FACTS, ImageBehaviour, ImageChange, shorten_image_name
-from simswarm.scenario.services import KnownService
+from simswarm.scenario.programs.inference import (
+    InferenceResult,
+    find_flow_targets,
+    infer_applications,
+)
+from simswarm.scenario.programs.services import KnownService
 from simswarm.worlds.sim.machine.containers import KILLED
 
 _ENGINE_KEYS = ("pull", "create", "start")

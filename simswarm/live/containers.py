@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.targets import serialize_target
-from simswarm.scenario.inference import (
+from simswarm.scenario.model import Flow, Scenario, actions
+from simswarm.scenario.model import applications as model
+from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.programs.containers import build_simulated_image, forecast_service
+from simswarm.scenario.programs.inference import (
     find_flow_targets,
     find_service_references,
     infer_applications,
 )
-from simswarm.scenario.model import Flow, Scenario, actions
-from simswarm.scenario.model import applications as model
-from simswarm.scenario.model.images import shorten_image_name
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec
 from simswarm.worlds.live.guest import commands

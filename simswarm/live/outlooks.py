@@ -14,8 +14,8 @@ from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.applications import ServiceDirectory
 from simswarm.scenario.grammar.targets import serialize_target
-from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.live.guest.commands import UseSwarmView

@@ -30,8 +30,8 @@ from simswarm.runner.traffic.flows import (
     TrafficRunner,
     infer_container_port,
 )
-from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.live.guest.commands import CountGossipPeers, HasIPVS

@@ -6,11 +6,11 @@ port refuses connections.
 
 from __future__ import annotations
 
-from simswarm.scenario.containers import forecast_service
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.worlds.sim.traffic.requests import NO_ENTRY
 
 

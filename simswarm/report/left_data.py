@@ -5,7 +5,7 @@
 Volumes of the local driver and bind mounts belong to one node. Swarm copies neither, and Docker
 creates an empty volume where there is none. Tasks of global services never move.
 
-Only trace records are used. `scenario/service_data.py` defines which mounts hold data.
+Only trace records are used. `scenario/programs/service_data.py` defines which mounts hold data.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from simswarm.docker.units import strip_image_digest
 from simswarm.docker.update_states import is_rollback_overwritten
 from simswarm.report.history import RunHistory
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural

@@ -17,7 +17,6 @@ from typing import Any
 from simswarm.runner.bootstrap import TIMEOUT, FormationFailed, SwarmBootstrap
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waiting import is_ready
-from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.copied_constraints import (
     format_subnet_label,
     rewrite_copied_constraint,
@@ -27,6 +26,7 @@ from simswarm.scenario.host_names import strip_host_name_hashes
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.model import ImageBehaviour, Scenario
 from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, extract_fingerprint
+from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import Value, label, replace
 from simswarm.swarm.model.image_names import repository

@@ -91,11 +91,11 @@ from simswarm.runner.verdict.premises import (
 )
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import LONGEST_RUN
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.programs.containers import build_simulated_image
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration

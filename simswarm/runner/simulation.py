@@ -44,10 +44,10 @@ from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.runner.traffic.single_requests import SingleRequests
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.variables import NODE, RESOLVES
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from simswarm.scenario import proxies
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.specs import Replicated
 
 

@@ -20,10 +20,8 @@ from typing import Any, NamedTuple
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.cluster_assumptions import assumed_settings
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.entry_points import has_proxy_labels, list_entry_flows
 from simswarm.scenario.grammar.durations import serialize_distribution
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import Settings, derive_default_name, load_with_missing_files
 from simswarm.scenario.loading.write import format_flow_style, format_scalar, format_scenario_data
 from simswarm.scenario.model import Flow, Scenario
@@ -36,8 +34,10 @@ from simswarm.scenario.one_shots import (
     infer_one_shots,
     may_run_once,
 )
-from simswarm.scenario.service_data import find_service_data
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.service_data import find_service_data
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.time import MINUTE, SECOND, format_duration
 from simswarm.swarm.model.image_names import is_same_image

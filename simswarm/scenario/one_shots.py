@@ -10,17 +10,17 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.entry_points import has_proxy_labels, list_client_flows
-from simswarm.scenario.inference import (
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import (
     find_flow_targets,
     find_service_references,
     infer_applications,
 )
-from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.applications import Application
-from simswarm.scenario.service_data import ServiceData, find_service_data
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.service_data import ServiceData, find_service_data
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.base.time import MINUTE
 from simswarm.swarm.model.specs import (
     ContainerSpec,

@@ -14,10 +14,10 @@ The convergence check itself is implemented in `runner/expectations/converged.py
 
 from __future__ import annotations
 
-from simswarm.scenario.containers import build_simulated_image, forecast_service
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
-from simswarm.scenario.services import list_services_deployed_by_events
+from simswarm.scenario.programs.containers import build_simulated_image, forecast_service
+from simswarm.scenario.programs.services import list_services_deployed_by_events
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model import defaults
 from simswarm.swarm.model.specs import (

@@ -9,8 +9,8 @@ import pytest
 import simswarm
 from simswarm.runner.runner import play
 from simswarm.runner.verdict.contradictions import find_doubtful_assumptions
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
 from simswarm.swarm.base.time import SECOND
 from tests.runner.test_polling import (

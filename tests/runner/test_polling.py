@@ -11,11 +11,11 @@ import pytest
 from simswarm.cli.app import run as cli
 from simswarm.live.container_support import check_container_support
 from simswarm.runner.runner import play
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.traefik.constraints import matches_constraints
+from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.traefik.constraints import matches_constraints
 
 REPORT = Path(__file__).parents[1] / "data" / "applications" / "proxy-picks-the-wrong-network.yaml"
 SOCKET = ["/var/run/docker.sock:/var/run/docker.sock"]

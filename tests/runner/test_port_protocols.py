@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import check
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.worlds.sim.traffic.requests import REFUSED
 from tests.oracles.runner import run_checked
 from tests.runner.test_applications import causes, failures, flow_of, on, run, scenario

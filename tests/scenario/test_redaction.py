@@ -7,9 +7,9 @@ import json
 import pytest
 
 import simswarm
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.redaction import redact
 
 URL = "postgres://me:hunter2@db:5432/app"

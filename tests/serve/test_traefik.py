@@ -19,8 +19,8 @@ import pytest
 
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model.applications import Resolve
-from simswarm.scenario.polling import Poller
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.polling import Poller
+from simswarm.scenario.programs.services import Services
 from tests.serve.served import served
 
 pytestmark = pytest.mark.slow

@@ -8,10 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from simswarm.live.fault_support import Finding
-from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.traffic import list_flow_names
-from simswarm.scenario.services import KnownService
+from simswarm.scenario.programs.inference import (
+    InferenceResult,
+    find_flow_targets,
+    infer_applications,
+)
+from simswarm.scenario.programs.services import KnownService
 from simswarm.swarm.model.specs import EndpointMode
 
 NO_IPVS = "Docker needs IPVS for {}, and the kernel of this machine has none"

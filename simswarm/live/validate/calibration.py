@@ -21,7 +21,6 @@ from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import RealRun, simulate_in_process
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.live.validate.validation import build_simulated_scenario
-from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
@@ -40,6 +39,7 @@ from simswarm.scenario.loading.write import (
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.machines import DEFAULT_BOOT
+from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name

@@ -3,7 +3,7 @@
 Clients are in the first column, and a service is to the right of all its callers. An edge that
 passes through a column gets its own row there, so that it crosses no box.
 
-Calls are inferred in `scenario/inference.py` and drawn in `page.js`.
+Calls are inferred in `scenario/programs/inference.py` and drawn in `page.js`.
 """
 
 from __future__ import annotations
@@ -18,10 +18,14 @@ from simswarm.report.failure_causes import describe_cause
 from simswarm.report.history import RunHistory
 from simswarm.report.outage_times import OutageDater
 from simswarm.report.viewer.tracks import Track, to_milliseconds
-from simswarm.scenario.inference import find_flow_targets, find_shortest_path, infer_applications
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.inference import (
+    find_flow_targets,
+    find_shortest_path,
+    infer_applications,
+)
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from functools import partial
 
 from simswarm.docker.client.pinning import DigestLookup
-from simswarm.scenario.containers import build_simulated_image
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.machine.engine import Engine

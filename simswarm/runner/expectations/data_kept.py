@@ -2,9 +2,10 @@
 
 A task's predecessor is the last container that started in its slot, or for a global service on its
 node. The data is kept only if the new task gets all of its predecessor's data directories, as
-`scenario/service_data.py` defines them. A task that returns to a node finds an old copy there,
-which is not what its predecessor wrote to. Two servers in one directory also fail the expectation.
-Tasks that are named after their nodes may exchange nodes, because their slots mean nothing to them.
+`scenario/programs/service_data.py` defines them. A task that returns to a node finds an old copy
+there, which is not what its predecessor wrote to. Two servers in one directory also fail the
+expectation. Tasks that are named after their nodes may exchange nodes, because their slots mean
+nothing to them.
 
 The warnings about data left behind, which every run gets, come from `report/left_data.py`.
 """
@@ -19,7 +20,7 @@ from simswarm.runner.state.data_use import Storage, Writer
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import expect as model
-from simswarm.scenario.service_data import has_identity_of_node
+from simswarm.scenario.programs.service_data import has_identity_of_node
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Task, TaskState

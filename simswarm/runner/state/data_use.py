@@ -4,7 +4,7 @@
                                   └──────> data.conflict, if another server uses its directory
 
 If the other server has been told to stop, the conflict begins only when the new server listens.
-`scenario/service_data.py` defines a service's data.
+`scenario/programs/service_data.py` defines a service's data.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from simswarm.docker.units import strip_image_digest
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.service_data import DataDirectory, find_service_data
+from simswarm.scenario.programs.service_data import DataDirectory, find_service_data
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace

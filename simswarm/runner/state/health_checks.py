@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from simswarm.runner.state.committed import CommittedState
-from simswarm.scenario.constant_checks import find_constant_result
+from simswarm.scenario.programs.constant_checks import find_constant_result
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.versions import get_version_rules

@@ -17,9 +17,9 @@ from simswarm.runner.state.health_checks import HealthCheckUse
 from simswarm.runner.state.requests import Requests
 from simswarm.runner.state.split_brain import SplitBrain
 from simswarm.runner.state.stalled_store import find_expired_ready_nodes, has_uncommitted_entries
-from simswarm.scenario.containers import sketch_container
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
+from simswarm.scenario.programs.containers import sketch_container
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network, TaskState
 from simswarm.swarm.model.specs import ServiceSpec

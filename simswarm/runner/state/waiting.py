@@ -11,7 +11,7 @@ from simswarm.runner.state.readiness import (
 )
 from simswarm.runner.state.shortages import find_shortages
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.containers import sketch_container
+from simswarm.scenario.programs.containers import sketch_container
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model.specs import ReplicatedJob, ServiceSpec
 from simswarm.worlds.sim.distributions import Fixed, Quantiles, Uniform

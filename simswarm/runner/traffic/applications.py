@@ -14,10 +14,10 @@ from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.polling import TaskDiscovery
 from simswarm.scenario.grammar.targets import serialize_target
-from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.model import applications as model
-from simswarm.scenario.polling import Polling
-from simswarm.scenario.traefik.backends import find_only_port
+from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.polling import Polling
+from simswarm.scenario.programs.traefik.backends import find_only_port
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
 from simswarm.swarm.model.objects import Task, TaskState

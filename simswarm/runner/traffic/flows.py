@@ -18,9 +18,9 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.applications import ServiceDirectory
 from simswarm.runner.traffic.outages import OutageDetector, build_failure_fields
 from simswarm.scenario.grammar.targets import serialize_target
-from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant

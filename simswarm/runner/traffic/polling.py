@@ -1,7 +1,7 @@
 """Determines what a proxy learns when it polls the swarm for the tasks of a service.
 
-The proxy's settings come from `scenario/polling.py`. The random choices among the results are made
-in `worlds/sim/traffic/servers.py`.
+The proxy's settings come from `scenario/programs/polling.py`. The random choices among the results
+are made in `worlds/sim/traffic/servers.py`.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.polling import Polling
-from simswarm.scenario.services import Services
-from simswarm.scenario.traefik.backends import (
+from simswarm.scenario.programs.polling import Polling
+from simswarm.scenario.programs.services import Services
+from simswarm.scenario.programs.traefik.backends import (
     Backend,
     Discovered,
     Ignored,

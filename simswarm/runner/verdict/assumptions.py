@@ -1,7 +1,7 @@
 """Lists the default values that a run assumed, and selects those that can affect its verdict.
 
 The result and the page list all of them. Only the selected ones become remarks, which the terminal,
-sweeps and pytest show. Values are inferred in `scenario/inference.py`.
+sweeps and pytest show. Values are inferred in `scenario/programs/inference.py`.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from simswarm.scenario.assumptions import (
     Assumption,
 )
 from simswarm.scenario.cluster_assumptions import cluster_assumptions
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.grammar.durations import serialize_distribution
-from simswarm.scenario.inference import InferenceResult
 from simswarm.scenario.loading.write import format_flow_style as one_line
 from simswarm.scenario.memory_usage import has_memory_usage
 from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
 from simswarm.scenario.model.applications import TAKES, Application
 from simswarm.scenario.model.traffic import CheckingBalancer
-from simswarm.scenario.service_data import find_service_data
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.service_data import find_service_data
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import (

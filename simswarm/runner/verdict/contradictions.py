@@ -17,14 +17,14 @@ from simswarm.runner.verdict.assumptions import (
 )
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.copied_constraints import rewrite_copied_constraint
-from simswarm.scenario.inference import InferenceResult, infer_applications
 from simswarm.scenario.loading.traefik import describe_unknown_endpoint
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Resolve
 from simswarm.scenario.model.images import shorten_image_name
-from simswarm.scenario.polling import Poller
-from simswarm.scenario.proxies import find_routing_label
-from simswarm.scenario.traefik.backends import PORT_LABEL_HINT
+from simswarm.scenario.programs.inference import InferenceResult, infer_applications
+from simswarm.scenario.programs.polling import Poller
+from simswarm.scenario.programs.proxies import find_routing_label
+from simswarm.scenario.programs.traefik.backends import PORT_LABEL_HINT
 from simswarm.swarm.base.values import replace
 
 

@@ -11,22 +11,22 @@ from typing import NamedTuple
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.host_names import Mention
-from simswarm.scenario.inference import (
+from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.stack_files import LoadedStack
+from simswarm.scenario.model import Flow, Scenario
+from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
+from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import (
     InferenceResult,
     find_flow_targets,
     find_shortest_path,
     find_used_hosts,
     infer_applications,
 )
-from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.stack_files import LoadedStack
-from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
-from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.reachability import find_unreachable_hosts
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.reachability import find_unreachable_hosts
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 

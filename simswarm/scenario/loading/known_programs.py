@@ -12,8 +12,8 @@ from simswarm.files.problems import Problem
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes, get_max_tasks_per_node
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.service_data import ServiceData, find_mount_point, find_service_data
-from simswarm.scenario.shared_directories import (
+from simswarm.scenario.programs.service_data import ServiceData, find_mount_point, find_service_data
+from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_by_services,
     find_directory_shared_in_updates,

@@ -11,7 +11,7 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import MemoryLeak
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.model.constraints import node_matches
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import find_matching_image_name

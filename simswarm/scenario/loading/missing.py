@@ -13,11 +13,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
 from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.text.settings import format_path_segment
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Constraint, parse

@@ -7,15 +7,15 @@ from itertools import product
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.targets import is_name, serialize_target
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.model.specs import ServiceSpec, list_tcp_ports
 from simswarm.worlds.sim.machine.forecast import Forecast
 from simswarm.worlds.sim.network.topology import PhysicalNetwork

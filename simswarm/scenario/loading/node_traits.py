@@ -16,7 +16,7 @@ from simswarm.scenario.grammar import targets
 from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.cluster import NodeSettings
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, Platform, is_hostname
-from simswarm.scenario.traefik.settings import mounts_docker_socket
+from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription

@@ -34,7 +34,6 @@ from simswarm.scenario.grammar.moments import (
     Window,
 )
 from simswarm.scenario.grammar.targets import WORDS
-from simswarm.scenario.inference import find_flow_targets, infer_applications
 from simswarm.scenario.loading.applications import find_application_errors
 from simswarm.scenario.loading.condition_values import find_impossible_values
 from simswarm.scenario.loading.copy import find_copied_swarm_errors
@@ -45,7 +44,8 @@ from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.expect import KINDS, Availability, derive_expectation_names
 from simswarm.scenario.model.traffic import Flow, list_flow_names
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.inference import find_flow_targets, infer_applications
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.image_names import normalize_image_reference
 from simswarm.worlds.sim.traffic.requests import ERRORS

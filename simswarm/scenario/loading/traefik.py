@@ -8,15 +8,15 @@ from typing import NamedTuple
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
-from simswarm.scenario import proxies
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.polling import SOCKET_HINT, Poller, Polling, list_task_networks
-from simswarm.scenario.services import KnownService, Services
-from simswarm.scenario.traefik.backends import (
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.polling import SOCKET_HINT, Poller, Polling, list_task_networks
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.backends import (
     Discovered,
     Ignored,
     find_missing_port,
@@ -24,7 +24,7 @@ from simswarm.scenario.traefik.backends import (
     list_unknown_labels,
     select_traefik_labels,
 )
-from simswarm.scenario.traefik.settings import Provider
+from simswarm.scenario.programs.traefik.settings import Provider
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Subject, node_matches, parse
 from simswarm.swarm.model.specs import NodeRole

@@ -2,7 +2,7 @@
 
 A field is None if the scenario omits it. Its value is then inferred from the stack, or assumed.
 
-Inference is implemented in `scenario/inference.py`, and per-image behavior in `images.py`.
+Inference is implemented in `scenario/programs/inference.py`, and per-image behavior in `images.py`.
 """
 
 from collections.abc import Mapping

@@ -15,8 +15,8 @@ from simswarm.analysis.audit.inputs.untrusted import find_project_root
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.cli.variables import build_variable_overrides
-from simswarm.scenario.inference import find_service_references
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.inference import find_service_references
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.errors import ScenarioError
 
 STACK = Path("stack.yml")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.scenario.containers import sketch_container
+from simswarm.scenario.programs.containers import sketch_container
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.defaults import GOSSIP_CONVERGENCE, RESTART_DELAY, STOP_GRACE
 from simswarm.swarm.model.specs import ServiceSpec, TaskSpec

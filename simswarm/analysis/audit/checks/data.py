@@ -24,7 +24,7 @@ from simswarm.analysis.audit.experiments.weakness import (
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
-from simswarm.scenario.shared_directories import (
+from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_by_services,
     find_directory_shared_in_failover,

@@ -11,7 +11,7 @@ from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.experiments.kinds import Release
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.scenario.traefik.settings import mounts_docker_socket
+from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 
 _ONLY_NODE = "everything stops while the only node is down"
 _TWO_NODES = "a swarm needs three nodes to survive the failure of a manager"

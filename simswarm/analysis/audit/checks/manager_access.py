@@ -14,12 +14,12 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.runner.results.result import Json
-from simswarm.scenario import proxies
-from simswarm.scenario.inference import find_service_references
 from simswarm.scenario.loading.node_traits import count_required_nodes
-from simswarm.scenario.services import KnownService, Services
-from simswarm.scenario.traefik.backends import select_traefik_labels
-from simswarm.scenario.traefik.settings import mounts_docker_socket, read_provider
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.inference import find_service_references
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.backends import select_traefik_labels
+from simswarm.scenario.programs.traefik.settings import mounts_docker_socket, read_provider
 from simswarm.swarm.model.image_names import repository
 
 _ON_MANAGER = "node.role == manager"

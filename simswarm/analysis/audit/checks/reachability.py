@@ -9,12 +9,12 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import Weakness
 from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.runner.results.result import Json
-from simswarm.scenario import proxies
 from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mistakes
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.reachability import find_unreachable_hosts
-from simswarm.scenario.services import KnownService, Services
-from simswarm.scenario.traefik.backends import select_traefik_labels
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.reachability import find_unreachable_hosts
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.backends import select_traefik_labels
 from simswarm.swarm.base.time import MINUTE
 
 _POLLING_TIME = 3 * MINUTE

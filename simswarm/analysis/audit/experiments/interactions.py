@@ -14,7 +14,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from simswarm.analysis.audit.experiments.observation import Observation
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.routes import Route
-from simswarm.scenario.inference import find_service_references
 from simswarm.scenario.loading.node_traits import (
     get_max_tasks_per_node,
     get_resource_amounts,
@@ -22,7 +21,8 @@ from simswarm.scenario.loading.node_traits import (
 )
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.inference import find_service_references
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.model.specs import UpdateOrder
 
 

@@ -14,7 +14,7 @@ from simswarm.docker.compose.model import ServiceConfig
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.stack_files import LOCKED
-from simswarm.scenario.services import KnownService
+from simswarm.scenario.programs.services import KnownService
 
 _OBJECT_SECTIONS = ("volumes", "networks", "secrets", "configs")
 

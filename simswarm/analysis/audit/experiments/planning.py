@@ -27,7 +27,7 @@ from simswarm.scenario.loading.node_traits import (
     get_resource_amounts,
     host_ports,
 )
-from simswarm.scenario.shared_directories import (
+from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_in_failover,
 )

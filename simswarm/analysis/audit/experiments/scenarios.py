@@ -41,10 +41,10 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.memory_usage import select_memory_usage
 from simswarm.runner.results.result import Json
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.grammar.quantities import serialize_used_memory
 from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 from simswarm.worlds.sim.machine.known_images import find_known_versions

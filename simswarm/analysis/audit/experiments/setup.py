@@ -11,8 +11,8 @@ from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.reading import shrink_to_one_node
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.runner.state.waiting import get_duration_upper_bound
-from simswarm.scenario.containers import build_simulated_image
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.containers import build_simulated_image
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 

@@ -31,8 +31,8 @@ from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes, count_required_nodes
 from simswarm.scenario.loading.write import format_scenario_data
-from simswarm.scenario.service_data import DataDirectory
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.service_data import DataDirectory
+from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.constraints import parse

@@ -15,7 +15,7 @@ from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import count_required_nodes
 from simswarm.scenario.model.environment import is_secret
-from simswarm.scenario.service_data import find_mount_point
+from simswarm.scenario.programs.service_data import find_mount_point
 from simswarm.swarm.model.image_names import repository
 
 _RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")

@@ -40,7 +40,7 @@ from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
-from simswarm.scenario.traefik.settings import mounts_docker_socket
+from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.folders import Folders

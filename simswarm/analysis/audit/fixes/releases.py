@@ -23,7 +23,7 @@ from simswarm.analysis.audit.fixes.safety import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
-from simswarm.scenario.traefik.settings import read_provider
+from simswarm.scenario.programs.traefik.settings import read_provider
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 

@@ -27,7 +27,7 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes, may_tar
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.model.constraints import Subject, parse
 from simswarm.swarm.model.objects import Node

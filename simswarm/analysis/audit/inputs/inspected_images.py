@@ -16,8 +16,8 @@ from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.origin import is_older_format
 from simswarm.extras import needed_by
 from simswarm.runner.results.result import Json
-from simswarm.scenario.mount_contents import classify_path
-from simswarm.scenario.service_data import find_service_data
+from simswarm.scenario.programs.mount_contents import classify_path
+from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import ContainerSpec

@@ -15,10 +15,10 @@ from typing import NamedTuple
 from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK, add_stack_prefix
 from simswarm.runner.results.result import Json
-from simswarm.scenario import proxies
-from simswarm.scenario.services import Services
-from simswarm.scenario.traefik.backends import select_traefik_labels
-from simswarm.scenario.traefik.settings import read_provider
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.services import Services
+from simswarm.scenario.programs.traefik.backends import select_traefik_labels
+from simswarm.scenario.programs.traefik.settings import read_provider
 
 _SECTIONS = ("volumes", "networks", "secrets", "configs")
 _VERSION_WITH_NAMES = "3.5"

@@ -30,7 +30,7 @@ from simswarm.docker.compose.variables import (
     replace_unset_variables,
 )
 from simswarm.docker.compose.yaml import NonStringKeyMapping
-from simswarm.scenario.mount_contents import classify_path
+from simswarm.scenario.programs.mount_contents import classify_path
 from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
 from simswarm.swarm.model.constraints import parse_label_key
 

@@ -70,7 +70,7 @@ from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path

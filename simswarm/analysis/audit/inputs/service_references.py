@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from simswarm.runner.results.result import Json
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.services import KnownService, Services
 
 
 def remove_service_references(data: Json, removed: Collection[str], services: Services) -> Json:

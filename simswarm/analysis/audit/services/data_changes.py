@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.scenario.service_data import DataDirectory, ServiceData, is_fixed_hostname
+from simswarm.scenario.programs.service_data import DataDirectory, ServiceData, is_fixed_hostname
 from simswarm.swarm.model.specs import Mount
 
 KEEPS_OLD_VOLUME = (

@@ -19,12 +19,12 @@ from simswarm.analysis.audit.services.routes import (
     is_proxied,
 )
 from simswarm.analysis.audit.services.storage import Storage, infer_storage
-from simswarm.scenario import proxies
 from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.one_shots import may_run_once, runs_known_server
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
     FailureAction,

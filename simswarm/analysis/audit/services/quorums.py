@@ -9,11 +9,15 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 
-from simswarm.scenario import proxies
-from simswarm.scenario.inference import find_service_references, infer_applications, strip_digits
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application, Quorum
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.inference import (
+    find_service_references,
+    infer_applications,
+    strip_digits,
+)
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.specs import get_desired_task_count
 from simswarm.worlds.sim.machine.known_images import find_known_image
 

@@ -9,11 +9,15 @@ from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.runner.results.result import Json
 from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.grammar.targets import Named
-from simswarm.scenario.inference import InferenceResult, find_flow_targets, infer_applications
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.services import KnownService, Services
-from simswarm.scenario.traefik.backends import Discovered
+from simswarm.scenario.programs.inference import (
+    InferenceResult,
+    find_flow_targets,
+    infer_applications,
+)
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.backends import Discovered
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.machine.known_images import find_known_image
 

@@ -1,6 +1,6 @@
 """Summarizes for the audit where a service stores its data.
 
-`scenario/service_data.py` defines which directories hold data.
+`scenario/programs/service_data.py` defines which directories hold data.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import re
 from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
-from simswarm.scenario.data_locations import Location, is_inside, locate_mount
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.mount_contents import classify_mount
-from simswarm.scenario.service_data import (
+from simswarm.scenario.programs.data_locations import Location, is_inside, locate_mount
+from simswarm.scenario.programs.mount_contents import classify_mount
+from simswarm.scenario.programs.service_data import (
     DataDirectory,
     ServiceData,
     find_service_data,
@@ -21,7 +21,7 @@ from simswarm.scenario.service_data import (
     is_fixed_hostname,
     list_settings,
 )
-from simswarm.scenario.services import KnownService
+from simswarm.scenario.programs.services import KnownService
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 from simswarm.worlds.sim.machine.known_images import KnownImage

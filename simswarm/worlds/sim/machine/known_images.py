@@ -4,7 +4,7 @@
     registry.example/postgres:16                the entry, as a mirror of the image
     shop/postgres:3                             only the kind of program: its paths may differ
 
-The file is read on first use. `scenario/service_data.py` applies the facts to a service.
+The file is read on first use. `scenario/programs/service_data.py` applies the facts to a service.
 """
 
 from __future__ import annotations

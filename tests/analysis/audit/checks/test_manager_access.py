@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.analysis.audit.checks.manager_access import list_manager_probes
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from tests.analysis.audit.audited import audited
 from tests.analysis.audit.probed import SOCKET, TWO_NODES, run_experiments, set_up
 

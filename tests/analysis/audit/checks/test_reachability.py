@@ -18,7 +18,7 @@ from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.scenario.loading.load import check
-from simswarm.scenario.services import Services
+from simswarm.scenario.programs.services import Services
 from tests.analysis.audit.probed import SOCKET, TWO_NODES, run_experiments, set_up
 
 PRICES = {"image": "prices:1", "networks": ["back"]}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.scenario.constant_checks import find_constant_result
+from simswarm.scenario.programs.constant_checks import find_constant_result
 
 
 @pytest.mark.parametrize(

@@ -9,11 +9,11 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Literal, NamedTuple
 
 from simswarm.docker.api.versions import get_default_api
-from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
-from simswarm.scenario.services import KnownService, Services
-from simswarm.scenario.traefik.backends import (
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.backends import (
     Backend,
     Discovered,
     Ignored,
@@ -22,7 +22,7 @@ from simswarm.scenario.traefik.backends import (
     is_found_as_container,
     lacks_port_label,
 )
-from simswarm.scenario.traefik.settings import FIXED_API, Provider, read_provider
+from simswarm.scenario.programs.traefik.settings import FIXED_API, Provider, read_provider
 from simswarm.swarm.base.time import Duration, format_duration
 from simswarm.swarm.model.specs import ServiceSpec, needs_ingress
 from simswarm.swarm.node.networks import INGRESS

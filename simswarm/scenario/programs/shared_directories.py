@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from simswarm.scenario.service_data import DataDirectory, ServiceData
+from simswarm.scenario.programs.service_data import DataDirectory, ServiceData
 from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec, UpdateOrder
 
 _PER_TASK = re.compile(r"\.Task\.(ID|Name)")

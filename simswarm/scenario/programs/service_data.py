@@ -14,10 +14,15 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
-from simswarm.scenario.custom_databases import recognize_by_mount, recognize_by_variables
-from simswarm.scenario.data_locations import Location, is_inside, locate_directory, locate_mount
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.mount_contents import Content, classify_mount
+from simswarm.scenario.programs.custom_databases import recognize_by_mount, recognize_by_variables
+from simswarm.scenario.programs.data_locations import (
+    Location,
+    is_inside,
+    locate_directory,
+    locate_mount,
+)
+from simswarm.scenario.programs.mount_contents import Content, classify_mount
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 from simswarm.worlds.sim.machine.known_images import KnownImage, find_known_versions

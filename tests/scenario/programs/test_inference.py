@@ -9,10 +9,10 @@ import pytest
 
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.inference import infer_applications
 from simswarm.scenario.loading.load import load_data, load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.programs.inference import infer_applications
 
 WEB = {"image": "web:1", "ports": ["80:80"]}
 DB = {"image": "db:1"}

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterator
 
 from simswarm.scenario.host_names import Mention, find_host_mentions, normalize_key
-from simswarm.scenario.inference import find_service_references, find_used_hosts
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs.inference import find_service_references, find_used_hosts
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.worlds.sim.machine.known_images import find_known_image

@@ -22,15 +22,15 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from typing import NamedTuple
 
-from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import Assumption
-from simswarm.scenario.containers import forecast_service
 from simswarm.scenario.host_names import Mention, find_host_mentions
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application, Call, Quorum, Resolve
-from simswarm.scenario.polling import Poller, describe_inferred_polling, is_traefik_polling
-from simswarm.scenario.service_data import find_service_data
-from simswarm.scenario.services import KnownService, Services
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.programs.polling import Poller, describe_inferred_polling, is_traefik_polling
+from simswarm.scenario.programs.service_data import find_service_data
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import RestartCondition, ServiceSpec

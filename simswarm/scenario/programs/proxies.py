@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 
-from simswarm.scenario.services import KnownService
-from simswarm.scenario.traefik.constraints import matches_constraints
-from simswarm.scenario.traefik.settings import is_true, read_provider
+from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.programs.traefik.constraints import matches_constraints
+from simswarm.scenario.programs.traefik.settings import is_true, read_provider
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.known_images import find_known_image

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import NamedTuple, TypeAlias
 
-from simswarm.scenario.traefik.constraints import matches_constraints
-from simswarm.scenario.traefik.settings import Provider, is_true
+from simswarm.scenario.programs.traefik.constraints import matches_constraints
+from simswarm.scenario.programs.traefik.settings import Provider, is_true
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.specs import EndpointMode, ServiceSpec
 

@@ -23,7 +23,7 @@ from simswarm.docker.compose.stacks import (
 from simswarm.docker.errors import Refusal
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.traefik.settings import mounts_docker_socket
+from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
 from simswarm.swarm.model.specs import (

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from simswarm.scenario.loading.load import check
-from simswarm.scenario.service_data import find_service_data
+from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 
 DATA = "/var/lib/postgresql/data"

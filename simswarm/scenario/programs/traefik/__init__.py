@@ -2,7 +2,8 @@
 
 `settings.py` reads Traefik's static configuration from its service, `backends.py` applies that
 configuration to the labels of another service, and `constraints.py` evaluates the provider's
-constraint expression. `scenario/polling.py` combines the results with a scenario's `resolve`.
+constraint expression. `scenario/programs/polling.py` combines the results with a scenario's
+`resolve`.
 
 Source: Traefik 2.11 and 3.7 (pkg/provider/docker, pkg/provider/constraints, pkg/cli).
 """

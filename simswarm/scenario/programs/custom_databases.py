@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from simswarm.scenario.data_locations import is_inside
+from simswarm.scenario.programs.data_locations import is_inside
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ContainerSpec, Mount

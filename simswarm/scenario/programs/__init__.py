@@ -1,0 +1,8 @@
+"""Infers what a user's programs do: whom they call, where they store data, and how proxies route.
+
+Swarm treats containers as black boxes, so a stack file doesn't state these facts. `inference` is
+the entry point for calls and proxies, `service_data` for data, and `containers` for the behavior of
+a single container. `traefik` has the rules of that proxy.
+
+Knowledge of further images and proxies is a non-goal, so this package shouldn't grow.
+"""
