@@ -23,7 +23,7 @@ from simswarm.live.compare.evaluation import MIN_SEEDS, Comparison, Row, compare
 from simswarm.live.compare.network_facts import FAILED_REQUESTS
 from simswarm.live.compare.phases import format_phase_title
 from simswarm.live.validate.runs import simulate
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from tools.origin import written_by

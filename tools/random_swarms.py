@@ -25,7 +25,7 @@ from pathlib import Path
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
 import simswarm
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.testing.strategies import GeneratedScenario, list_failures, scenarios

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import numpy as np
 
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord

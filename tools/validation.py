@@ -28,7 +28,7 @@ from simswarm.live.validate.prediction import Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, read_real_run, simulate
 from simswarm.live.validate.score import Score, compute_scores
 from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario

@@ -192,7 +192,7 @@ def audit(
     from simswarm.analysis.audit.inputs.versions import read_versions
     from simswarm.analysis.audit.report import Threshold
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
-    from simswarm.runner.executor import open_workers
+    from simswarm.parallel.executor import open_workers
 
     start_time, nodes = time.monotonic(), dict[str, str]()
     arguments = [_parse_stack_argument(text) for text in stacks or ()]

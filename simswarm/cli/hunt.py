@@ -247,7 +247,7 @@ def _build_swarm_target(
 ) -> SwarmTarget:
     """Return the fuzzing target for a scenario file, after running it without injected faults."""
     from simswarm.hunt.swarm.target import PROFILES, SwarmTarget
-    from simswarm.runner.user_function import pack_strategy
+    from simswarm.parallel.user_function import pack_strategy
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -367,7 +367,7 @@ def _run_search(
     search: Search, executor: str, scheduler: str | None, workers: int | None, out: Path
 ) -> None:
     from simswarm.hunt.target import NotReproducible
-    from simswarm.runner.executor import open_workers
+    from simswarm.parallel.executor import open_workers
 
     _print_search_header(search)
     found: list[tuple[Counterexample, Path | None]] = []

@@ -7,7 +7,7 @@ A run depends only on target and seed, so that an interrupted search continues w
 seeds. Workers run hunts; the calling process shrinks what they find.
 
 Targets are defined in `target.py`, output is printed by `cli/hunt.py`, and workers are provided by
-`runner/executor.py`.
+`parallel/executor.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pathlib import Path
 
 from simswarm.hunt.raft.run import NOT_RECOVERABLE, UNKNOWN, Outcome
 from simswarm.hunt.target import Target
-from simswarm.runner import executor
+from simswarm.parallel import executor
 from simswarm.runner.results.journal import Journal, Row, build_run_parameters, compute_short_id
 
 QUEUED_CHUNKS = 2

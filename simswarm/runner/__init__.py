@@ -6,5 +6,4 @@
 `bootstrap` and `copied_swarm` form the swarm before t = 0. `cluster` and `environment` control it
 from Python. `state` is what events and expectations see, and `faults` draws random faults.
 `verdict` finds the remarks that qualify a verdict, and `fork` repeats a run with more events.
-`executor` distributes many runs over processes or a Dask cluster.
 """

@@ -14,7 +14,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.hunt.shrinker import Shrinker
 from simswarm.hunt.target import ManagersTarget
-from simswarm.runner import executor
+from simswarm.parallel import executor
 from tools.benchmarks.detection import probe
 
 SCENARIO = """\

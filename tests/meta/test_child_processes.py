@@ -27,7 +27,7 @@ EXCEPTIONS = {
 POOL = """
 import multiprocessing, os, sys
 from importlib.util import find_spec
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 
 multiprocessing.get_all_start_methods = lambda: [sys.argv[1]]
 os.chdir(sys.argv[2])
@@ -49,7 +49,7 @@ def test_python_is_started_in_one_place():
     found = {
         module: uses
         for module, source in modules().items()
-        if module not in ("interpreter.py", "runner/executor.py")
+        if module not in ("interpreter.py", "parallel/executor.py")
         if (uses := STARTS_PYTHON.findall(source)) and uses != EXCEPTIONS.get(module)
     }
     assert found == {}, "use python_command or create_process_pool"

@@ -9,7 +9,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.runner import executor
+from simswarm.parallel import executor
 from simswarm.runner.results.result import NO_REQUESTS, OTHER_CALLS
 from simswarm.scenario.assumptions import Assumption, format_assumption_lines
 from simswarm.scenario.text.settings import parse_setting

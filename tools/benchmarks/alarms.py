@@ -22,7 +22,7 @@ from pathlib import Path
 
 from simswarm.hunt.search import Search, Totals
 from simswarm.hunt.target import Target
-from simswarm.runner.executor import Workers, create_process_pool
+from simswarm.parallel.executor import Workers, create_process_pool
 from tools.benchmarks.catalogues import CONTROLS
 from tools.benchmarks.running import ROOT
 from tools.fuzz.target import SCENARIO

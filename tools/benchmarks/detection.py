@@ -37,7 +37,7 @@ from typing import Any
 
 from simswarm.hunt.mutants import Mutant
 from simswarm.hunt.target import Target
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from tools.benchmarks.catalogues import BUGS, CATALOGUES, CONTROLS, PARTS
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal, Line

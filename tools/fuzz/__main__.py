@@ -19,7 +19,7 @@ from pathlib import Path
 from simswarm.cli.exits import FAILED, OK, UNDECIDED
 from simswarm.hunt.search import Search
 from simswarm.hunt.swarm.target import PROFILES
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from tests.oracles.runner import run_checked
 from tools.fuzz.target import build_target
 

@@ -13,7 +13,7 @@ from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.stack_selection import Stacks, list_stack_arguments
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.report import Report
-from simswarm.runner.executor import create_process_pool
+from simswarm.parallel.executor import create_process_pool
 from simswarm.scenario.text.settings import FlagValue
 
 

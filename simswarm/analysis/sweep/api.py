@@ -18,11 +18,11 @@ from simswarm.analysis.sweep.table import Table
 from simswarm.api import resolve_strategy
 from simswarm.files.problems import attribute_errors_to_call
 from simswarm.files.userfiles import protecting_inputs
-from simswarm.runner.executor import Workers, connect_to_dask, create_process_pool, get_job_result
+from simswarm.parallel.executor import Workers, connect_to_dask, create_process_pool, get_job_result
+from simswarm.parallel.user_function import PackedFunction, pack_function
 from simswarm.runner.results.journal import Row, lock_directory
 from simswarm.runner.results.run import Run, warn_of_private_files
 from simswarm.runner.runner import require_supported_scenario
-from simswarm.runner.user_function import PackedFunction, pack_function
 from simswarm.scenario.grammar import quantities
 from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.loading.load import load_locked_with_overrides, resolve_scenario

@@ -10,8 +10,8 @@ from numbers import Real
 
 import numpy as np
 
+from simswarm.parallel.user_function import PackedFunction
 from simswarm.runner.results.run import Run
-from simswarm.runner.user_function import PackedFunction
 from simswarm.swarm.base.errors import ScenarioError
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.runner.user_function import PackedStrategy, pack_strategy
+from simswarm.parallel.user_function import PackedStrategy, pack_strategy
 from simswarm.scenario.text.settings import find_equivalent_path
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.model.strategies import BUILT_IN, Strategy

@@ -31,9 +31,9 @@ from simswarm.hunt.swarm.simplifications import (
 )
 from simswarm.hunt.swarm.states import FAULT_STATES
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
+from simswarm.parallel.user_function import PackedStrategy, attach_strategy
 from simswarm.runner.faults import expand
 from simswarm.runner.faults.expand import draw_faults, with_events
-from simswarm.runner.user_function import PackedStrategy, attach_strategy
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_event_line, format_scenario

@@ -39,8 +39,8 @@ from simswarm.live.validate.validation import (
     build_simulated_scenario,
     evaluate,
 )
+from simswarm.parallel.executor import create_process_pool
 from simswarm.report.story import format_span
-from simswarm.runner.executor import create_process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import format_changes
 from simswarm.runner.results.run import Run

@@ -12,7 +12,7 @@ from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.live.containers import describe_real_images
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
-from simswarm.runner.executor import get_job_result
+from simswarm.parallel.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.bundle import Bundle, BundleError
 from simswarm.runner.results.result import Json, serialize_expectation

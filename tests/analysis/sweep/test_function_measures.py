@@ -12,7 +12,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.sweep.functions import call_measure
-from simswarm.runner.user_function import pack_function
+from simswarm.parallel.user_function import pack_function
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 
 SCENARIO = """

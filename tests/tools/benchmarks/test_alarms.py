@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from simswarm.hunt.mutants import planted
-from simswarm.runner.executor import Workers
+from simswarm.parallel.executor import Workers
 from tools.benchmarks import alarms
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Executor, as_completed
 
 from simswarm.analysis.audit.experiments.observation import Job, Observation, observe
-from simswarm.runner.executor import get_job_result
+from simswarm.parallel.executor import get_job_result
 
 Progress = Callable[[int, int, str], None]
 """Callback that receives the number of finished runs, the number of planned runs, and the name of

@@ -15,7 +15,7 @@ from simswarm.analysis.audit.fixes.proposal import Proposal
 from simswarm.analysis.audit.fixes.safety import UNSAFE
 from simswarm.analysis.audit.results import StackResults
 from simswarm.analysis.audit.rounds import ExperimentRunner
-from simswarm.runner.dask_jobs import WorkersLost
+from simswarm.parallel.dask_jobs import WorkersLost
 
 _CHECKS_AFFECTED_BY_PINS = ("single-node", "patching")
 _PINNING_TRADEOFF = "the pinned node is a single point of failure, also during maintenance"

@@ -13,9 +13,9 @@ from simswarm.analysis.audit.output.page.sections import Sections
 from simswarm.analysis.audit.output.page.table import get_anchor
 from simswarm.analysis.audit.report import Report
 from simswarm.analysis.audit.summary import Summary
+from simswarm.parallel.executor import get_job_result
 from simswarm.report.viewer import Page
 from simswarm.report.viewer.page import build_content_security_policy, render_html_head
-from simswarm.runner.executor import get_job_result
 
 MAX_REPLAYS = 40
 """The number of findings whose runs the page contains. The others get a `simswarm view` command."""

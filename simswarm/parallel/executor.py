@@ -34,9 +34,9 @@ from typing import Any, TypeVar
 from simswarm import __version__
 from simswarm.extras import needed_by
 from simswarm.interpreter import safe_multiprocessing
-from simswarm.runner.dask_jobs import DaskExecutor, WorkersLost
-from simswarm.runner.results.result import MODEL_VERSION
+from simswarm.parallel.dask_jobs import DaskExecutor, WorkersLost
 from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 T = TypeVar("T")
 KINDS = ("local", "dask")
