@@ -108,7 +108,7 @@ def _print_last_state(counterexample: Counterexample) -> None:
     from simswarm.scenario.loading.load import resolve_scenario
 
     finished_run = perform(resolve_scenario(counterexample.text, None))
-    print_status(*finished_run.describe_last_requests(), *finished_run.describe_last_state())
+    print_status(*finished_run.describe_failure())
 
 
 def _refuse_overwriting_user_file(out: Path, opened: Bundle) -> None:

@@ -70,8 +70,8 @@ VERDICTS: dict[str, Verdict] = {
     UNKNOWN: "undecided",
     UNCHECKED: "undecided",
 }
-MAX_REQUESTS = 5
-"""The number of the operator's requests that a report without a story lists."""
+MAX_STORY_LINES = 15
+"""The number of the story's last lines in the report of a failed test."""
 
 
 class HuntRun(Run):
@@ -144,10 +144,13 @@ class HuntRun(Run):
         folded = fold_requests(self.outcome.requests, max_gap)
         return [Line(t, text, digits=3) for t, text in folded]
 
-    def describe_last_requests(self) -> list[str]:
-        """Return lines with the operator's last requests, for a report that has no story."""
-        lines = [f"  {line.time}  {line.text}" for line in self._tell_requests()[-MAX_REQUESTS:]]
-        return ["last requests of the operator", *lines] if lines else []
+    def describe_failure(self) -> list[str]:
+        """Return the end of the story, the last steps, and the state in which the run ended."""
+        story = self.story()
+        if len(story) > MAX_STORY_LINES:
+            story = ["…", *story[-MAX_STORY_LINES:]]
+        lines = ["what happened", *(f"  {line}" for line in story)] if story else []
+        return lines + self.describe_last_state()
 
     def describe_last_state(self, *, is_brief: bool = True) -> list[str]:
         """Return lines that describe the last steps, and the state in which the run ended.

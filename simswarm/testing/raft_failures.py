@@ -105,13 +105,21 @@ def _search(example: RaftExample, options: RaftOptions) -> HuntRun:
     outcome = finished_run.outcome
     if isinstance(candidate, _Candidate):
         candidate.ended_at = outcome.at_ns
-    event("verdict", outcome.verdict)
-    for goal in PROBES:
-        if outcome.counters.get(goal):
-            event(goal)
+    _report_coverage(finished_run)
     if options.check and outcome.violated:
         raise RaftCheckFailed(outcome)
     return finished_run
+
+
+def _report_coverage(finished_run: HuntRun) -> None:
+    """Add a run to the statistics that `pytest --hypothesis-show-statistics` prints."""
+    event("verdict", finished_run.outcome.verdict)
+    event("managers", finished_run.finding.plan.members)
+    for planned in finished_run.scenario.events:
+        event("planned event", planned.verb)
+    for goal in PROBES:
+        if finished_run.outcome.counters.get(goal):
+            event(goal)
 
 
 def _run(example: RaftExample, options: RaftOptions) -> HuntRun:
@@ -177,7 +185,7 @@ def _run_final_example(example: RaftExample, options: RaftOptions) -> HuntRun:
         raise
     outcome = finished_run.outcome
     shown.final_run = finished_run.with_full_trace()
-    state = "\n".join(finished_run.describe_last_requests() + finished_run.describe_last_state())
+    state = "\n".join(finished_run.describe_failure())
     if options.check and outcome.violated:
         shown.needs_test_code = not _is_repeated_by_command(shown, outcome)
         failure = RaftCheckFailed(outcome, shown.text)

@@ -34,7 +34,7 @@ TWO_CHANGES = (
 
 
 def describe(run) -> str:
-    return "\n".join(run.describe_last_requests() + run.describe_last_state())
+    return "\n".join(run.describe_failure())
 
 
 def has_few_entries(members: dict[str, Raft]) -> bool:
@@ -89,7 +89,7 @@ def test_a_second_run_that_differs_is_not_shown(monkeypatch):
     run = simswarm.run(HEALTHY)
     monkeypatch.setattr(HuntNode, "on_call", lambda node, call: None)
     report = describe(run)
-    assert report.startswith("the messages can't be shown")
+    assert "the messages can't be shown" in report
     assert "leader in term 1" in report
 
 

@@ -219,6 +219,8 @@ def test_pytest_reports_own_failures_with_coverage_and_an_honest_command(pyteste
     result = pytester.runpytest_subprocess("--hypothesis-show-statistics")
     result.assert_outcomes(failed=2)
     result.stdout.fnmatch_lines(["*%, snapshot installed", "*%, verdict: passed"])
+    result.stdout.fnmatch_lines(["*%, planned event: raft"])
+    result.stdout.fnmatch_lines(["E * what happened", "E * is leader, term 1", "E * in the end"])
     result.stdout.no_fnmatch_line("again * simswarm run *")
     saved = sorted(pytester.path.glob(".simswarm/failures/*.swarm.yaml"))
     assert len(saved) == 2

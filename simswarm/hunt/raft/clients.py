@@ -342,4 +342,7 @@ def _list_values(operation: Operation) -> list[object]:
 def _format_operation(operation: Operation) -> str:
     request = "" if operation.input is None else f" {operation.input!r}"
     output = "?" if operation.end is None else repr(operation.output)
-    return f"client {operation.client} {operation.op}{request} -> {output}"
+    # The probes of the recovery phase have numbers up to 0.
+    client = f"client {operation.client}" if int(operation.client) > 0 else "a probe's"
+    end = "" if operation.end is None else f"{operation.end / 1e9:.3f}"
+    return f"{client} {operation.op}{request} -> {output} ({operation.start / 1e9:.3f}–{end} s)"

@@ -53,6 +53,17 @@ class Raft:
         entropy: The source of randomized election timeouts.
         log: The log, restored from storage.
         hard_state: The last persisted `HardState`, or None for a new member.
+
+    Attributes:
+        id: The id of this member.
+        role: The member's `Role`.
+        term: The current term.
+        vote: The id of the member that got this member's vote in this term, or 0.
+        leader: The id of the leader of this term, or 0 if it is unknown.
+        log: The member's `Log`.
+        membership: The active configuration, with the ids of the voters and learners.
+        progress: On a leader, the replication progress of each member by id, such as its `match`
+            index. Empty in other roles.
     """
 
     # Without slots, Python is slow to read from objects with over 30 attributes (5 % of a commit).
