@@ -132,3 +132,11 @@ def test_the_look_line_opens_the_failure_of_a_users_invariant(tmp_path, monkeypa
     page = (tmp_path / "page.html").read_text()
     assert "has_few_entries: it returned False" in page
     assert re.findall(r"appends entr[^<]*?(\d+)</li>", page)[-1] == "5"
+
+
+def test_the_story_includes_the_step_that_was_judged():
+    def has_no_leader(members):
+        return not any(raft.leader for raft in members.values())
+
+    run = perform(simswarm.load_scenario(HEALTHY), invariant=has_no_leader)
+    assert run.story()[-1].endswith("is leader, term 1")

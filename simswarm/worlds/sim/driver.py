@@ -419,8 +419,15 @@ class Host:
             raise
         if shared.digest.add_step(t, self.port.index, input, effects):
             self._record_step(input, effects)
-        for observer in shared.observers:
-            observer.on_step(self, input, effects)
+        try:
+            for observer in shared.observers:
+                observer.on_step(self, input, effects)
+        except Exception:
+            # A check ends the run here, so the trace would lack the very step that it has judged.
+            for effect in effects:
+                if type(effect) is Observe:
+                    shared.recorder.record(self.name, effect.kind, effect.fields)
+            raise
         if self.service_time:
             self._serving = self._blocked = True
             delayed = _DelayedEffects(self.port.incarnation, effects)
