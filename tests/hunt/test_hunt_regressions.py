@@ -207,6 +207,22 @@ FOUND: dict[str, Plan] = {
             CrashOnEvent(1623, "m5", "effect", "nothing", 10),
         ),
     ),
+    "a member that had missed a voter's addition kept its term ahead of that candidate": Plan(
+        seed=3662952770,
+        members=2,
+        fault_phase=800,
+        core=2,
+        core_first=1,
+        spares=2,
+        snapshot_every=1,
+        faults=(
+            Link(0, 500, "any", "any", latency=10, jitter=10),
+            Campaign(1, "m1"),
+            CrashOnEvent(300, "m2", "stored", "unsynced", 100),
+            Change(300, "add", "m4"),
+            Change(300, "demote", "leader"),
+        ),
+    ),
 }
 
 
