@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 
 from simswarm.docker.api.object_json import Json, enum_name, omit_empty
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.wire.watch import SwarmEvent
+from simswarm.swarm.wire.events import SwarmEvent
 
 _NAME_FILTERS = (
     *("container", "plugin", "volume", "network", "daemon"),

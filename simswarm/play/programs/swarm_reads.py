@@ -27,8 +27,8 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.wire.control import CallFailed, LocalRequest, Request, Result
+from simswarm.swarm.wire.events import EventBatch, FollowEvents, SwarmEvent
 from simswarm.swarm.wire.logs import LogLines, SubscribeLogs
-from simswarm.swarm.wire.watch import EventBatch, FollowEvents, SwarmEvent
 
 _Poll: TypeAlias = Callable[[], Iterator[Result]]
 """A function that returns the results that a stream has produced since the last call."""

@@ -15,8 +15,8 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import CallFailed, Result
+from simswarm.swarm.wire.events import FollowEvents
 from simswarm.swarm.wire.logs import SubscribeLogs
-from simswarm.swarm.wire.watch import FollowEvents
 from simswarm.worlds.sim.calls import OnReply
 from simswarm.worlds.sim.world import World
 

@@ -16,7 +16,7 @@ from simswarm.docker.client.filters import Filters
 from simswarm.serve.request import ApiRequest, Routes
 from simswarm.serve.streams import Chunks, Stream, encode_json_line
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.wire.watch import FollowEvents
+from simswarm.swarm.wire.events import FollowEvents
 
 
 async def _get_events(request: ApiRequest) -> Response:

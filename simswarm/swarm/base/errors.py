@@ -2,7 +2,7 @@
 
     InvalidSpec, ProposalTooLarge        the user corrects the request
     Unavailable, NotLeader, NoQuorum     the client retries
-    Conflict, NotFound, NoHistory        the caller reads the current state first
+    Conflict, NotFound                   the caller reads the current state first
     PermissionDenied                     the user gets the permission first
     FailedPrecondition                   the user changes the state of the swarm first
     RemoteProtocolError                  the receiver drops the message and counts it
@@ -119,10 +119,6 @@ class InUse(Conflict):
     """The object can't be removed, because another object refers to it."""
 
     code = "invalid argument"
-
-
-class NoHistory(SimswarmError):
-    """The requested changes are unavailable, because the Raft log no longer contains them."""
 
 
 class Unavailable(SimswarmError):

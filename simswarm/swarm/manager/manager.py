@@ -4,7 +4,7 @@
     messages, calls  ├── ApiProxy ──────── ControlApi
     timers, writes ──┤── Forwarder ─────── other managers
                      ├── RaftMembership ── adds and removes members of the Raft group
-                     ├── WatchApi ──────── clients that follow changes of the store
+                     ├── EventFeed ─────── the node's `docker events`
                      └── control loops: dispatcher, allocator, scheduler, orchestrators …
 
     FOLLOWING ──won──> ELECTED ──caught up──> LEADING ──cluster and own node stored──> loops run
@@ -61,6 +61,7 @@ from simswarm.swarm.manager.control_loops import LeaderLoops, create_leader_loop
 from simswarm.swarm.manager.controlapi.api import ControlApi
 from simswarm.swarm.manager.dispatcher.dispatcher import Dispatcher
 from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
+from simswarm.swarm.manager.event_feed import EventFeed
 from simswarm.swarm.manager.forwarding import CALLS_TIMER, NO_LEADER_TEXT, ApiProxy, Forwarder
 from simswarm.swarm.manager.raft_membership import MEMBERSHIP_TIMER, RaftMembership
 from simswarm.swarm.manager.replica import RAFT_TIMER, Replica
@@ -69,7 +70,6 @@ from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.manager.trace_events import TraceObserver
 from simswarm.swarm.manager.volume_plugins import VolumePlugins
-from simswarm.swarm.manager.watch_api import WatchApi
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.config import Member, NodeConfig, RaftMemberConfig
 from simswarm.swarm.model.objects import Cluster, Node, Task
@@ -94,7 +94,6 @@ from simswarm.swarm.wire.forward import (
     ToLeader,
 )
 from simswarm.swarm.wire.raft_join import JoinRaft, MemberHealthy
-from simswarm.swarm.wire.watch import Watch
 
 MANAGER_WEIGHT = 10
 """The weight of each manager in the list that agents choose from. Source: swarmkit
@@ -104,7 +103,6 @@ NO_VOTE_TEXT = "This manager has only just joined: it has no vote yet, and can't
 _RAFT = frozenset(get_args(RaftMessage))
 _FROM_AGENT = frozenset(get_args(FromAgent))
 _TO_CA = frozenset(get_args(ToCA))
-_WATCH = codec.tags(Watch)
 
 
 class ManagerListener(Protocol):
@@ -165,8 +163,8 @@ class Manager:
         self._revoked = RevokedNodes(self.store)
         self.store.watch(self)
         self._membership = RaftMembership(out, self.replica, raft_member.founders)
-        self.watches = WatchApi(out, self.replica)
-        self.store.watch(self.watches)
+        self.event_feed = EventFeed()
+        self.store.watch(self.event_feed)
         self._observer = TraceObserver(self.store, out)
         self._epoch = 0
         """The Raft term in which this manager leads; 0 if it doesn't."""
@@ -255,16 +253,12 @@ class Manager:
         return True
 
     def on_client_call(self, call: Call) -> None:
-        if codec.peek_tag(call.frame) in _WATCH:
-            self.watches.accept(call)
-            return
         self._calls.accept(call)
         self.replica.consensus.process_ready()
 
     def on_call_cancelled(self, id: int) -> None:
-        """Stop serving a call or watch that its client has cancelled."""
-        if not self.watches.end(id):
-            self._calls.cancel(id)
+        """Stop serving a call that its client has cancelled."""
+        self._calls.cancel(id)
 
     def on_timer(self, key: TimerKey) -> None:
         """Dispatch a timer to its owner. Control loop timers of earlier terms are ignored."""
@@ -336,7 +330,7 @@ class Manager:
         """Fail all open calls, then stop the control loops and the replica."""
         self._calls.shutdown()
         self._forwarder.shutdown()
-        self.watches.shutdown()
+        self.event_feed.shutdown()
         self._stop_loops()
         self.replica.shutdown()
 

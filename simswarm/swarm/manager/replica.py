@@ -19,8 +19,7 @@ If a write waits too long for its commit, and blocks all others, the leader tran
 leadership: the other managers may still reach each other. Writes wait during a transfer, because it
 may fail: a control loop whose write is refused assumes that leadership is lost, and stops.
 
-Source: swarmkit manager/state/raft/raft.go (processInternalRaftRequest, caughtUp, ChangesBetween,
-Run).
+Source: swarmkit manager/state/raft/raft.go (processInternalRaftRequest, caughtUp, Run).
 Raft and its log are implemented in `raftmember/`, the leader's work in `manager.py`, and the
 admission of members in `raft_membership.py`.
 """
@@ -34,7 +33,7 @@ import msgspec
 
 from simswarm.swarm.base.effects import Outbox
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import NoHistory, NotLeader, ProposalTooLarge, StorageCorrupt
+from simswarm.swarm.base.errors import NotLeader, ProposalTooLarge, StorageCorrupt
 from simswarm.swarm.base.records import frame_file, recover
 from simswarm.swarm.base.time import Instant, Now
 from simswarm.swarm.base.values import Value
@@ -100,7 +99,7 @@ def decode_objects(data: bytes) -> tuple[StoredObject, ...]:
     return tuple(objects)
 
 
-__all__ = ["LOST_LEADERSHIP", "RAFT_TIMER", "TOO_LARGE", "Commit", "LeadershipListener", "Replica"]
+__all__ = ["LOST_LEADERSHIP", "RAFT_TIMER", "TOO_LARGE", "LeadershipListener", "Replica"]
 
 LOST_LEADERSHIP = "raft: failed to process the request: node lost leader status"
 """Source: swarmkit manager/state/raft/raft.go ErrLostLeadership."""
@@ -130,13 +129,6 @@ class LeadershipListener(Protocol):
 
     def on_removed(self) -> None:
         """Handle this manager's removal from the Raft group."""
-
-
-class Commit(Value, frozen=True):
-    """The store changes of one committed log entry. `index` is the resulting store version."""
-
-    index: Index
-    changes: tuple[ObjectChange, ...]
 
 
 class _PendingProposal(Value, frozen=True):
@@ -214,24 +206,6 @@ class Replica:
         if self._under_way is not None:
             assert self.is_leading
             assert raft.applied < self._under_way.index <= raft.last_index
-
-    def list_commits_between(self, after: Index, to: Index) -> list[Commit]:
-        """Return the commits with `after` < index <= `to`, except those that changed nothing.
-
-        Raises:
-            NoHistory: the versions are invalid, or the log no longer contains them.
-        """
-        log = self._raft.log
-        if after > to:
-            raise NoHistory("versions are out of order")
-        if to > log.applied:
-            raise NoHistory("last version is out of bounds")
-        if after < log.compacted_index:
-            raise NoHistory("requested index is unavailable due to compaction")
-        commits = [
-            Commit(entry.index, self._decode_changes(entry)) for entry in log.entries(after + 1, to)
-        ]
-        return [commit for commit in commits if commit.changes]
 
     def transfer_leadership(self) -> Member | None:
         """Start to transfer leadership to a random reachable voter; return it, or None on failure.

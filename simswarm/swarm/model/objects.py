@@ -26,13 +26,11 @@ from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrCon
 from simswarm.swarm.model.specs import (
     ClusterSpec,
     EndpointSpec,
-    ExtensionSpec,
     GenericResource,
     NodeRole,
     NodeSpec,
     Port,
     Resources,
-    ResourceSpec,
     ServiceSpec,
     TaskSpec,
 )
@@ -431,22 +429,6 @@ class Volume(Value, frozen=True, tag=8):
         )
 
 
-class Extension(Value, frozen=True, tag=9):
-    """A custom resource type (a swarmkit extension)."""
-
-    id: str
-    spec: ExtensionSpec
-    meta: Meta = Meta()
-
-
-class Resource(Value, frozen=True, tag=10):
-    """A custom resource, whose type is defined by an `Extension`."""
-
-    id: str
-    spec: ResourceSpec
-    meta: Meta = Meta()
-
-
 SecretOrConfig = Secret | Config
 SecretOrConfigKey = tuple[SecretOrConfigKind, str]
 """The kind and id of a secret or config."""
@@ -460,7 +442,5 @@ def list_secrets_and_configs(spec: TaskSpec) -> list[SecretOrConfigKey]:
     return [*secrets, *(("config", config.id) for config in spec.container.configs)]
 
 
-StoredObject = (
-    Node | Service | Task | Cluster | Secret | Config | Network | Extension | Resource | Volume
-)
+StoredObject = Node | Service | Task | Cluster | Secret | Config | Network | Volume
 """Any object in the store. The types are listed in the order used in snapshots."""

@@ -321,24 +321,6 @@ class ClusterSpec(Value, frozen=True):
     """Number of snapshots that managers keep besides the newest."""
 
 
-class ExtensionSpec(Value, frozen=True):
-    """The immutable spec of a custom resource type (a swarmkit extension)."""
-
-    name: str
-    labels: Labels = ()
-    description: str = ""
-
-
-class ResourceSpec(Value, frozen=True):
-    """The spec of a custom resource, whose type is defined by an extension."""
-
-    name: str
-    kind: str
-    """The name of the extension."""
-    payload: bytes = b""
-    labels: Labels = ()
-
-
 def normalize_service_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
     """Normalize a client's service spec to the form that this Docker Engine version stores.
 

@@ -24,14 +24,14 @@ from simswarm.swarm.base.effects import Call, Outbox, TimerKey
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import labels
-from simswarm.swarm.manager.watch_api import WatchApi, build_watch_events
-from simswarm.swarm.model.objects import Node, Service, Task
+from simswarm.swarm.manager.event_feed import EventFeed
+from simswarm.swarm.model.objects import Config, Network, Node, Secret, Service, Task
 from simswarm.swarm.model.specs import Replicated
-from simswarm.swarm.store import Change
-from simswarm.swarm.store.changes import KindName
+from simswarm.swarm.store import Change, Created, Deleted, Updated
+from simswarm.swarm.store.tables import KIND_NAMES
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed
-from simswarm.swarm.wire.watch import EventBatch, FollowEvents, SwarmEvent, WatchAction, WatchEvent
+from simswarm.swarm.wire.events import EventAction, EventBatch, FollowEvents, SwarmEvent
 
 EVENTS_OWNER = "events"
 HISTORY_LIMIT = 256
@@ -43,7 +43,7 @@ WATCH_DELAY: Duration = 500 * MILLISECOND
 """Time from the start of the manager until the engine watches its store. Earlier commits cause no
 events. Source: swarmkit node/node.go (initManagerConnection)."""
 
-_KINDS: tuple[KindName, ...] = ("Node", "Service", "Network", "Secret", "Config")
+_KINDS = (Node, Service, Network, Secret, Config)
 """The object kinds that emit swarm events; tasks emit none."""
 
 
@@ -62,10 +62,10 @@ class EngineEvents:
         self._followers: dict[int, None] = {}
         """The call ids of the clients that are subscribed to new events."""
 
-    def follow(self, watches: WatchApi) -> None:
+    def follow(self, feed: EventFeed) -> None:
         """Start recording the store events of this node's newly started manager."""
         self._watches_from = self._out.now.mono + WATCH_DELAY
-        watches.listen(_KINDS, self.on_commit)
+        feed.listen(_KINDS, self.on_commit)
 
     def on_commit(self, changes: Sequence[Change]) -> None:
         """Store a commit in the history, and send its events to clients that follow them."""
@@ -75,12 +75,7 @@ class EngineEvents:
         self._history.append((now.wall, changes))
         self.commits += 1
         if self._followers:
-            events = build_watch_events(changes, _KINDS)
-            reply = EventBatch(
-                tuple(
-                    _build_swarm_event(_get_event_time(event, now.wall), event) for event in events
-                )
-            )
+            reply = EventBatch(_build_events(changes, now.wall))
             for call in self._followers:
                 self._out.reply(call, reply, last=False)
 
@@ -121,9 +116,9 @@ class EngineEvents:
         """Return the retained events that follow the first `commits` commits, oldest first."""
         skipped = max(0, len(self._history) - (self.commits - commits))
         return [
-            _build_swarm_event(_get_event_time(event, seen_at), event)
+            event
             for seen_at, changes in islice(self._history, skipped, None)
-            for event in build_watch_events(changes, _KINDS)
+            for event in _build_events(changes, seen_at)
         ]
 
     def list_past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
@@ -143,30 +138,40 @@ def _make_end_timer_key(call: int) -> TimerKey:
     return TimerKey(EVENTS_OWNER, 0, str(call))
 
 
-def _get_event_time(event: WatchEvent, now: Instant) -> Instant:
-    """Return the time at which the object was written, or `now` for a removal event."""
-    if event.object is None or event.action is WatchAction.REMOVE:
-        return now
-    meta = event.object.meta
-    return meta.created_at if event.action is WatchAction.CREATE else meta.updated_at
+def _build_events(changes: Sequence[Change], seen_at: Instant) -> tuple[SwarmEvent, ...]:
+    """Return the events of one commit, of which this node learned at the time `seen_at`."""
+    return tuple(
+        _build_event(change, seen_at) for change in changes if type(change.object) in _KINDS
+    )
 
 
-def _build_swarm_event(timestamp: Instant, event: WatchEvent) -> SwarmEvent:
-    item, attributes = event.object, {}
-    if isinstance(item, Node):
-        attributes["name"] = item.hostname
-    elif item is not None:
-        attributes["name"] = item.name if isinstance(item, Task) else item.spec.name
-    if isinstance(item, Node) and isinstance(event.old, Node):
-        old = event.old
-        attributes |= _describe_attribute_change(
-            "availability", old.spec.availability, item.spec.availability
-        )
-        attributes |= _describe_attribute_change("role", old.role, item.role)
-        attributes |= _describe_attribute_change("state", old.status.state, item.status.state)
-    elif isinstance(item, Service) and isinstance(event.old, Service):
-        attributes |= _describe_service_changes(event.old, item)
-    return SwarmEvent(timestamp, event.kind, event.action, event.id, labels(attributes))
+def _build_event(change: Change, seen_at: Instant) -> SwarmEvent:
+    item = change.object
+    assert not isinstance(item, Task), "tasks emit no events"
+    attributes = {"name": item.hostname if isinstance(item, Node) else item.spec.name}
+    match change:
+        case Created():
+            action = EventAction.CREATE
+            at = item.meta.created_at
+        case Updated(old=old):
+            action = EventAction.UPDATE
+            at = item.meta.updated_at
+            if isinstance(item, Node) and isinstance(old, Node):
+                attributes |= _describe_node_changes(old, item)
+            elif isinstance(item, Service) and isinstance(old, Service):
+                attributes |= _describe_service_changes(old, item)
+        case Deleted():
+            action = EventAction.REMOVE
+            at = seen_at
+    return SwarmEvent(at, KIND_NAMES[type(item)], action, item.id, labels(attributes))
+
+
+def _describe_node_changes(old: Node, new: Node) -> dict[str, str]:
+    return {
+        **_describe_attribute_change("availability", old.spec.availability, new.spec.availability),
+        **_describe_attribute_change("role", old.role, new.role),
+        **_describe_attribute_change("state", old.status.state, new.status.state),
+    }
 
 
 def _describe_service_changes(old: Service, new: Service) -> dict[str, str]:

@@ -73,8 +73,8 @@ from simswarm.swarm.wire.ca import CertificateRefused, FromCA, ToCA
 from simswarm.swarm.wire.codec import Message
 from simswarm.swarm.wire.control import CallFailed
 from simswarm.swarm.wire.dispatcher import FromAgent, SessionMessage, SessionRefused, ToAgent
+from simswarm.swarm.wire.events import FollowEvents
 from simswarm.swarm.wire.raft_join import JoinRaft, JoinRaftRefused, MemberHealthCheck, RaftJoined
-from simswarm.swarm.wire.watch import FollowEvents
 
 _FOLLOW_EVENTS = codec.tags(FollowEvents)
 _ToMembership: TypeAlias = RaftJoined | JoinRaftRefused | MemberHealthCheck

@@ -230,7 +230,7 @@ class SwarmLifecycle:
             raft_member=member,
         )
         self.manager.boot()
-        self._events.follow(self.manager.watches)
+        self._events.follow(self.manager.event_feed)
         if self.agent is not None:
             self.agent.use_manager(self.config.address)
         if not disk:

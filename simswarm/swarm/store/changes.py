@@ -13,10 +13,8 @@ from simswarm.swarm.model.objects import StoredObject
 KindName = Literal[
     "Cluster",
     "Config",
-    "Extension",
     "Network",
     "Node",
-    "Resource",
     "Secret",
     "Service",
     "Task",

@@ -28,7 +28,6 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import (
     Meta,
     Node,
-    Resource,
     Service,
     StoredObject,
     Task,
@@ -95,6 +94,8 @@ def by_slot(service_id: str, slot: int) -> Selector:
 def by_kind(extension: str) -> Selector:
     """Return a selector for the custom resources of one kind (a swarmkit extension).
 
+    Custom resources are not modelled, so this selector matches no object.
+
     Args:
         extension: The extension's name; case is ignored.
     """
@@ -142,7 +143,6 @@ INDEXES: dict[type, dict[str, _Read]] = {
     },
     Node: {"name": lambda node: node.name.lower()},
     Service: {**_NAMED, "mode": attrgetter("spec.mode.__class__")},
-    Resource: {**_NAMED, "kind": lambda resource: resource.spec.kind.lower()},
 }
 """The indexes of each kind, with the functions that read an object's value in them."""
 

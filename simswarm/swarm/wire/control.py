@@ -1,13 +1,13 @@
 """The messages of Swarm's control API: client requests to a manager, and their responses.
 
 A request arrives as `Call.frame` and gets one `Reply.frame` with its result or
-`CallFailed`. Other managers forward requests to the leader. Logs, changes and events are
-streamed as multiple replies.
+`CallFailed`. Other managers forward requests to the leader. Logs and events are streamed as
+multiple replies.
 
 Source: swarmkit api/control.proto.
 
-Log messages are defined in `logs.py`, and watches and events in `watch.py`. Names and id prefixes
-are resolved in `docker/client/`.
+Log messages are defined in `logs.py`, and events in `events.py`. Names and id prefixes are resolved
+in `docker/client/`.
 """
 
 from __future__ import annotations
@@ -15,15 +15,13 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Literal
 
-from simswarm.swarm.base.values import Labels, Value
+from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.networks import NetworkSpec
 from simswarm.swarm.model.objects import (
     Cluster,
     Config,
-    Extension,
     Network,
     Node,
-    Resource,
     Secret,
     Service,
     Task,
@@ -33,14 +31,12 @@ from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrCon
 from simswarm.swarm.model.specs import (
     Availability,
     ClusterSpec,
-    ExtensionSpec,
     NodeSpec,
-    ResourceSpec,
     ServiceSpec,
 )
 from simswarm.swarm.model.volumes import VolumeSpec
+from simswarm.swarm.wire.events import EventBatch, FollowEvents
 from simswarm.swarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
-from simswarm.swarm.wire.watch import EventBatch, FollowEvents, Watch, WatchMessage
 
 
 class CreateService(Value, frozen=True, tag=40):
@@ -442,91 +438,6 @@ SecretOrConfigRequest = (
 )
 
 
-# user-defined objects; no docker command uses them
-
-
-class CreateExtension(Value, frozen=True, tag=1):
-    """A request to register a custom resource type. Response: `ExtensionResult`."""
-
-    spec: ExtensionSpec
-
-
-class GetExtension(Value, frozen=True, tag=2):
-    """Get an extension (a custom resource type) by id. Response: `ExtensionResult`."""
-
-    id: str
-
-
-class RemoveExtension(Value, frozen=True, tag=3):
-    """Remove an extension (a custom resource type) by id. Response: `Removed`."""
-
-    id: str
-
-
-class CreateResource(Value, frozen=True, tag=4):
-    """Create a custom resource. Response: `ResourceResult`."""
-
-    spec: ResourceSpec
-
-
-class UpdateResource(Update, frozen=True, tag=5):
-    """Change a custom resource's labels and payload. Response: `ResourceResult`."""
-
-    spec: ResourceSpec
-    """An empty payload leaves the old one in place."""
-
-
-class GetResource(Value, frozen=True, tag=6):
-    """Get a custom resource by id. Response: `ResourceResult`."""
-
-    id: str
-
-
-class RemoveResource(Value, frozen=True, tag=7):
-    """Remove a custom resource by id. Response: `Removed`."""
-
-    id: str
-
-
-class ListResources(Value, frozen=True, tag=8):
-    """List custom resources, with optional filters. Response: `ResourceList`.
-
-    `kind` and `labels` restrict the result further.
-    """
-
-    names: tuple[str, ...] = ()
-    name_prefixes: tuple[str, ...] = ()
-    prefixes: tuple[str, ...] = ()
-    """Prefixes of ids."""
-    kind: str = ""
-    labels: Labels = ()
-    """An empty value matches any value."""
-
-
-class ExtensionResult(Value, frozen=True, tag=16):
-    """A control API response that contains one extension (a custom resource type)."""
-
-    extension: Extension
-
-
-class ResourceResult(Value, frozen=True, tag=17):
-    """A control API response that contains one custom resource."""
-
-    resource: Resource
-
-
-class ResourceList(Value, frozen=True, tag=18):
-    """A control API response that lists custom resources, sorted by id."""
-
-    resources: tuple[Resource, ...]
-
-
-ExtensionRead = GetExtension | GetResource | ListResources
-ExtensionWrite = (
-    CreateExtension | RemoveExtension | CreateResource | UpdateResource | RemoveResource
-)
-
-
 Request = (
     CreateService
     | RestoreService
@@ -546,11 +457,9 @@ Request = (
     | RemoveNetwork
     | ListNetworks
     | SubscribeLogs
-    | ExtensionRead
-    | ExtensionWrite
     | VolumeRequest
 )
-LocalRequest = GetInfo | LeaveSwarm | JoinSwarm | ForceNewCluster | InitSwarm | Watch | FollowEvents
+LocalRequest = GetInfo | LeaveSwarm | JoinSwarm | ForceNewCluster | InitSwarm | FollowEvents
 """Requests that a node handles itself, without forwarding them to the leader."""
 Result = (
     Left
@@ -572,10 +481,6 @@ Result = (
     | UnlockKey
     | LogLines
     | LogsEnded
-    | WatchMessage
     | EventBatch
-    | ExtensionResult
-    | ResourceResult
-    | ResourceList
     | CallFailed
 )

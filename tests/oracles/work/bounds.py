@@ -110,7 +110,7 @@ AGENT_RESPONSE_TIMEOUT: Duration = 5 * SECOND
 _FROM_LEADER = codec.tags(FromLeader)[0]
 _UPDATES = codec.tags(
     *(control.UpdateService, control.UpdateNode, control.UpdateCluster, control.UpdateVolume),
-    *(control.UpdateSecretOrConfig, control.UpdateResource),
+    control.UpdateSecretOrConfig,
 )
 ACTIVE_SECONDS = 3
 """The maximum number of seconds in which a node's timers may do work after a triggering event.

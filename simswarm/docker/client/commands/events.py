@@ -28,7 +28,7 @@ from simswarm.docker.units import format_log_time
 from simswarm.swarm.base.gotemplate import BadTemplate, Struct, render, to_json
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.wire.watch import EventBatch, FollowEvents, SwarmEvent, WatchAction
+from simswarm.swarm.wire.events import EventAction, EventBatch, FollowEvents, SwarmEvent
 
 _ENDLESS = NonTerminationReason(
     "docker events never terminates without --until",
@@ -137,7 +137,7 @@ def _build_template_fields(event: SwarmEvent) -> Struct:
 def _make_events_command(parsed: ParsedArguments) -> Command:
     template = parsed.last("format") or ""
     try:
-        format_event(SwarmEvent(0, "Node", WatchAction.CREATE, "", ()), template)
+        format_event(SwarmEvent(0, "Node", EventAction.CREATE, "", ()), template)
     except BadTemplate as error:
         raise UsageError(f"Error parsing format: {error.message}", template) from None
     return EventsCommand(parsed)

@@ -2,5 +2,5 @@
 
 Reading order: `validation` (service specs), then one module per kind of object, with a
 function for each request: `services`, `cluster` (nodes, too), `networks`, `secrets_configs`,
-`volumes`, `extensions`. `listing` finds objects; `api` dispatches requests and sends responses.
+`volumes`. `listing` finds objects; `api` dispatches requests and sends responses.
 """

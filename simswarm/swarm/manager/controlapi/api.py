@@ -34,7 +34,6 @@ from simswarm.swarm.manager.ca.external_ca import ExternalCAClient
 from simswarm.swarm.manager.ca.rotation import ExternalApprovalRequired, ExternalCAValidator
 from simswarm.swarm.manager.controlapi import (
     cluster,
-    extensions,
     networks,
     secrets_configs,
     services,
@@ -179,8 +178,6 @@ class ControlApi:
             case control.ListVolumes():
                 self._check_volume_support()
                 return volumes.list_volumes(store, request)
-            case control.GetExtension() | control.GetResource() | control.ListResources():
-                return extensions.read_extension(store, request)
         return None
 
     def _build_operation(self, request: control.Request) -> Operation:
@@ -245,10 +242,7 @@ class ControlApi:
             case control.CreateVolume() | control.UpdateVolume() | control.RemoveVolume():
                 self._check_volume_support()
                 return volumes.build_volume_operation(request, self._entropy)
-        assert isinstance(request, control.ExtensionWrite), (
-            "unhandled type of control API write request"
-        )
-        return extensions.build_extension_operation(request, self._entropy)
+        raise AssertionError("unhandled type of control API write request")
 
     def _check_volume_support(self) -> None:
         """Raise `Unsupported` if this Docker Engine version doesn't support cluster volumes."""
