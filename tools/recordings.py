@@ -32,7 +32,7 @@ from simswarm.live.compare.networks import Networks, Requests
 from simswarm.live.compare.steps import (
     END_CONTAINER,
     MAX_RESPONSE_DELAY,
-    Step,
+    ScenarioStep,
     parse_command_steps,
     parse_label_changes,
 )
@@ -117,7 +117,7 @@ def _history(name: str, records: list[Record]) -> History:
     )
 
 
-def _steps(records: list[Record]) -> Iterator[Step]:
+def _steps(records: list[Record]) -> Iterator[ScenarioStep]:
     """Return the steps. A command counts from its first attempt."""
     tried: dict[str, float] = {}
     for record in records:
@@ -132,7 +132,7 @@ def _steps(records: list[Record]) -> Iterator[Step]:
                 yield from _ended_containers(record, records)
 
 
-def _ended_containers(command: Record, records: list[Record]) -> Iterator[Step]:
+def _ended_containers(command: Record, records: list[Record]) -> Iterator[ScenarioStep]:
     """Return a step for each task that `docker stop` or `docker kill` ended, at its last signal."""
     words = command["cmd"].removeprefix("docker ").removeprefix("container ")
     if words.startswith(("stop ", "kill ")):
@@ -143,10 +143,12 @@ def _ended_containers(command: Record, records: list[Record]) -> Iterator[Step]:
         }
         for task, t in signals.items():
             sent = max(command["t"], t - MAX_RESPONSE_DELAY)  # The event follows the signal.
-            yield Step(sent, END_CONTAINER, task.partition(".")[0], words)
+            yield ScenarioStep(sent, END_CONTAINER, task.partition(".")[0], words)
 
 
-def _assign_to_nodes(steps: Iterable[Step], nodes: Iterable[Record]) -> Iterator[Step]:
+def _assign_to_nodes(
+    steps: Iterable[ScenarioStep], nodes: Iterable[Record]
+) -> Iterator[ScenarioStep]:
     """Assign steps on a host to the node that it is at that time: a host that joins again is a new
     node, `node-6~2`, which is seen only afterwards."""
     first: dict[str, float] = {}
@@ -280,8 +282,8 @@ def _periods(table: dict[str, dict[str, Periods]], subject: str, host: str) -> P
     return table.setdefault(subject, {}).setdefault(host, Periods())
 
 
-def _build_fault_step(t: float, action: str, host: str) -> Step:
+def _build_fault_step(t: float, action: str, host: str) -> ScenarioStep:
     """Return the step for a recorded fault."""
     lower = action.lower()
     verb = next((verb for start, verb in FAULTS.items() if lower.startswith(start)), lower)
-    return Step(t, verb, host, action, on_node=True)
+    return ScenarioStep(t, verb, host, action, on_node=True)

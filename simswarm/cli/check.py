@@ -120,12 +120,12 @@ def _print_problems(problems_by_file: dict[str, list[Problem]]) -> None:
 
 
 def _print_problems_for_ci(problems_by_file: dict[str, list[Problem]]) -> None:
-    from simswarm.report.pipeline import Outcome, problem_to_outcome
+    from simswarm.report.pipeline import CiOutcome, problem_to_outcome
 
     outcomes = [
         outcome
         for file, problems in problems_by_file.items()
-        for outcome in [*map(problem_to_outcome, problems)] or [Outcome(file, "passed")]
+        for outcome in [*map(problem_to_outcome, problems)] or [CiOutcome(file, "passed")]
     ]
     print_outcomes("simswarm check", outcomes)
 

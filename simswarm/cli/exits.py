@@ -187,9 +187,9 @@ def print_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> Non
     if state.format == "text" or state.has_printed_result:
         return
     if state.format in PIPELINE_FORMATS:
-        from simswarm.report.pipeline import Outcome, problem_to_outcome
+        from simswarm.report.pipeline import CiOutcome, problem_to_outcome
 
-        failure = Outcome("simswarm", "undecided", text.strip())
+        failure = CiOutcome("simswarm", "undecided", text.strip())
         print_outcomes("simswarm", [*map(problem_to_outcome, problems)] or [failure])
     else:
         result: dict[str, Any] = {"error": text.strip(), "exit_code": code}

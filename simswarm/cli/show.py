@@ -29,7 +29,7 @@ from simswarm.cli.state import (
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.report.pipeline import Outcome, Status
+    from simswarm.report.pipeline import CiOutcome, Status
     from simswarm.report.story import Line
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
@@ -273,25 +273,25 @@ def print_structured_result(run: Run) -> None:
         print_json(run.result)
 
 
-def _collect_outcomes(run: Run) -> Iterator[Outcome]:
+def _collect_outcomes(run: Run) -> Iterator[CiOutcome]:
     """Yield a CI test result for each expectation, unmet precondition and violated invariant.
 
     If none of these explains the verdict, also yield an outcome for the run as a whole.
     """
     from simswarm.files.problems import Place
-    from simswarm.report.pipeline import Outcome
+    from simswarm.report.pipeline import CiOutcome
 
     file = run.scenario.file
     for expectation in run.expectations:
         place = Place(file, expectation.line, 1) if expectation.line and file else None
-        yield Outcome(expectation.name, STATUSES[expectation.verdict], expectation.message, place)
+        yield CiOutcome(expectation.name, STATUSES[expectation.verdict], expectation.message, place)
     for premise in run.unmet_premises:
         place = Place(file, premise.line, 1) if premise.line and file else None
-        yield Outcome(premise.name, "undecided", premise.advice, place)
+        yield CiOutcome(premise.name, "undecided", premise.advice, place)
     for invariant in run.invariants:
         if invariant.violations:
-            yield Outcome(invariant.name, "failed", "\n".join(map(str, invariant.violations)))
+            yield CiOutcome(invariant.name, "failed", "\n".join(map(str, invariant.violations)))
     is_explained = any(result.verdict == run.verdict for result in run.expectations)
     is_explained |= bool(run.unmet_premises) and not run.why_undecided
     if not is_explained and not any(invariant.violations for invariant in run.invariants):
-        yield Outcome("the run", STATUSES[run.verdict], run.why_undecided or _format_totals(run))
+        yield CiOutcome("the run", STATUSES[run.verdict], run.why_undecided or _format_totals(run))

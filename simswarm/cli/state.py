@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 from simswarm.swarm.base.printable import escape_for_single_line, printable
 
 if TYPE_CHECKING:
-    from simswarm.report.pipeline import Outcome
+    from simswarm.report.pipeline import CiOutcome
 
 Format = Literal["text", "json", "ndjson", "junit", "github"]
 FORMATS: tuple[Format, ...] = get_args(Format)
@@ -192,7 +192,7 @@ def print_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) ->
     put(line + "]}")
 
 
-def print_outcomes(suite: str, outcomes: Sequence[Outcome]) -> None:
+def print_outcomes(suite: str, outcomes: Sequence[CiOutcome]) -> None:
     """Print results for CI, as JUnit XML or GitHub annotations."""
     from simswarm.report.pipeline import format_github_annotations, format_junit_xml
 

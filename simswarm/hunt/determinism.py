@@ -22,11 +22,11 @@ import msgspec
 from simswarm.files.strategy_file import load_strategy
 from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.interpreter import python_command
-from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.errors import SimswarmError, StrategyError
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.strategies import EligibleNode, PendingTask, Strategy
 from simswarm.worlds.sim.digest import (
@@ -69,7 +69,7 @@ def verify_determinism(run: Run, lock: str) -> Difference | None:
 
 
 def _find_first_different_step(
-    run: Run, request: Json, checkpoints: Sequence[Checkpoint]
+    run: Run, request: JsonObject, checkpoints: Sequence[Checkpoint]
 ) -> Difference:
     """Repeat both runs, recording the steps after their last equal checkpoint."""
     window = find_divergence_interval(run._checkpoints, checkpoints)
@@ -97,7 +97,7 @@ def _describe_recorded_step(records: Sequence[StepRecord], number: int) -> str:
     return "(the run has ended)"
 
 
-def run_in_subprocess(request: Json, hash_seed: int | None = None) -> Json:
+def run_in_subprocess(request: JsonObject, hash_seed: int | None = None) -> JsonObject:
     """Call `handle_request` in a subprocess, by default with a different PYTHONHASHSEED.
 
     Raises:
@@ -116,13 +116,13 @@ def run_in_subprocess(request: Json, hash_seed: int | None = None) -> Json:
     if process.returncode != 0:
         text = process.stderr.decode(errors="replace").strip()
         raise SimswarmError(f"the rerun subprocess failed: {text.splitlines()[-1] if text else ''}")
-    response: Json = json.loads(process.stdout)
+    response: JsonObject = json.loads(process.stdout)
     if "strategy_error" in response:
         raise StrategyError(f"in the second process, {response['strategy_error']}")
     return response
 
 
-def handle_request(request: Json) -> Json:
+def handle_request(request: JsonObject) -> JsonObject:
     """Run the self-contained scenario in `request["lock"]`, and return data for comparing runs.
 
     The response has the run's digests and checkpoints, and the steps in the range

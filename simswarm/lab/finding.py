@@ -29,7 +29,7 @@ from simswarm.lab.hosting import HostedProgram
 from simswarm.lab.programs import Program
 from simswarm.lab.run import NodeUnderTest, run_plan
 from simswarm.lab.view_checks import ENDLESS
-from simswarm.report.viewer import Heading, Page, Step, build_protocol_page
+from simswarm.report.viewer import Heading, Page, ProtocolStep, build_protocol_page
 from simswarm.report.viewer.narrative import Transcript, narrate
 from simswarm.swarm.base.time import MILLISECOND
 
@@ -182,7 +182,7 @@ class Finding:
             code=self.as_test() if self.is_deterministic else "",
             input_files=list_source_files(self.subject),
         )
-        unrecorded = Step(
+        unrecorded = ProtocolStep(
             self.outcome.at_ns, "", "the steps of this run weren't recorded", fault=True
         )
         steps, opening = self.transcript.steps or [unrecorded], self.transcript.violating_step

@@ -51,7 +51,7 @@ from simswarm.lab.vocabulary import (
     Timer,
     View,
 )
-from simswarm.report.viewer import DOWN, NodeState, SentMessage, Step
+from simswarm.report.viewer import DOWN, NodeState, ProtocolStep, SentMessage
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.report.viewer.raft_trace import describe_fault
 from simswarm.swarm.base import effects
@@ -94,7 +94,7 @@ class _RecordedTrial(LabTrial):
 
     def __init__(self, subject: NodeUnderTest, plan: Plan) -> None:
         super().__init__(subject, plan)
-        self.steps: list[Step] = []
+        self.steps: list[ProtocolStep] = []
         self.responses: list[_RecordedResponse] = []
         self.members: dict[str, _RecordedNode] = {}
         self.messages: dict[int, tuple[int, bytes]] = {}
@@ -108,7 +108,7 @@ class _RecordedTrial(LabTrial):
         return (_RecordedProgram if self.group else _RecordedNode)(super().boot, setup, self)
 
     def add(self, node: str, text: str, **fields: Any) -> None:
-        self.steps.append(Step(self.world.now, node, text, **fields))
+        self.steps.append(ProtocolStep(self.world.now, node, text, **fields))
 
     def update_last_step(self, **fields: Any) -> None:
         self.steps[-1] = dataclasses.replace(self.steps[-1], **fields)

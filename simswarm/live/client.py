@@ -33,13 +33,13 @@ from simswarm.worlds.sim.traffic.requests import (
     REFUSED,
     SERVER_ERROR,
     BrokenConnection,
-    Outcome,
     Request,
+    RequestOutcome,
     Route,
 )
 
 NOT_MEASURED = "not measured"
-"""The error value for a request that couldn't be measured; see `Outcome.cause` for the reason."""
+"""The error value for a request that couldn't be measured; its outcome's `cause` says why."""
 
 
 class Entry(NamedTuple):
@@ -77,7 +77,7 @@ class LiveClient:
     _losses: dict[str, int] = field(default_factory=dict)
     """The number of connections that were dropped because a node went down, by node."""
 
-    def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
+    def send(self, request: Request, on_outcome: Callable[[RequestOutcome], None]) -> None:
         """Send a request, and report its outcome."""
         self._drop_connections_of_lost_nodes()
         self.expect(request)
@@ -91,12 +91,14 @@ class LiveClient:
                 request, self.entropy.choice(entries), on_outcome, self.on_break is not None
             )
         else:
-            outcome = Outcome(error=NO_ENTRY, cause=NO_ENTRY)
+            outcome = RequestOutcome(error=NO_ENTRY, cause=NO_ENTRY)
             if self.balancer is not None:
                 outcome = outcome._replace(cause=ALL_DROPPED, culprit="balancer")
             on_outcome(self._add_failure_details(outcome, request.service))
 
-    def probe(self, request: Request, entry: Entry, on_outcome: Callable[[Outcome], None]) -> None:
+    def probe(
+        self, request: Request, entry: Entry, on_outcome: Callable[[RequestOutcome], None]
+    ) -> None:
         """Send a request from the given entry point, on a new connection."""
         self._send_request(request, entry, on_outcome, False)
 
@@ -219,16 +221,18 @@ class LiveClient:
         self,
         request: Request,
         entry: Entry,
-        on_outcome: Callable[[Outcome], None],
+        on_outcome: Callable[[RequestOutcome], None],
         is_persistent: bool,
     ) -> None:
         due = self.world.now
         if time.monotonic_ns() - due > LONGEST_DELAY:
-            on_outcome(Outcome(entry.node, error=NOT_MEASURED, cause=TOO_SLOW))
+            on_outcome(RequestOutcome(entry.node, error=NOT_MEASURED, cause=TOO_SLOW))
             return
         if not request.port:
             cause = f"{request.service} doesn't publish this port"
-            on_outcome(Outcome(entry.node, error=REFUSED, cause=cause, callee=request.service))
+            on_outcome(
+                RequestOutcome(entry.node, error=REFUSED, cause=cause, callee=request.service)
+            )
             return
         upstream = self.find_upstream() if request.upstream else None
         key = (self.name, request.service, *entry, self._losses.get(entry.node, 0))
@@ -245,7 +249,7 @@ class LiveClient:
             if is_persistent:
                 self._track_connection(request, entry, result)
             if reason := self._find_unmeasured_reason(entry.node, due, result, upstream):
-                on_outcome(Outcome(entry.node, error=NOT_MEASURED, cause=reason))
+                on_outcome(RequestOutcome(entry.node, error=NOT_MEASURED, cause=reason))
             else:
                 on_outcome(self._build_outcome(request, entry, result))
 
@@ -274,13 +278,15 @@ class LiveClient:
             return f"the proxy responded with status {result.status}, so it may have no such route"
         return result.unmeasured
 
-    def _build_outcome(self, request: Request, entry: Entry, result: RequestResult) -> Outcome:
+    def _build_outcome(
+        self, request: Request, entry: Entry, result: RequestResult
+    ) -> RequestOutcome:
         route = Route(request.dns_name, address=result.address) if entry.task else Route()
-        outcome = Outcome(entry.node, route, result.error, result.latency, age=result.age)
+        outcome = RequestOutcome(entry.node, route, result.error, result.latency, age=result.age)
         if not result.error:
             # Only the proxy knows which of a selector's services has responded.
             callee = result.upstream or (request.upstream if self.flow.service is None else "")
-            return outcome._replace(calls=(Outcome(callee=callee),))
+            return outcome._replace(calls=(RequestOutcome(callee=callee),))
         if result.error != SERVER_ERROR:
             cause = "" if self._is_up(entry.node) else f"{entry.node} is down"
             return self._add_failure_details(outcome._replace(cause=cause), request.service)
@@ -294,7 +300,7 @@ class LiveClient:
             outcome._replace(cause=cause, caller=found.caller), found.callee
         )
 
-    def _add_failure_details(self, outcome: Outcome, name: str) -> Outcome:
+    def _add_failure_details(self, outcome: RequestOutcome, name: str) -> RequestOutcome:
         """Add to a failed request's outcome the target service and whether that service is down."""
         committed = self.view.committed
         if name not in committed.services_by_name:

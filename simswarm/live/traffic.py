@@ -36,7 +36,13 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.live.guest.commands import CountGossipPeers, HasIPVS
 from simswarm.worlds.sim.traffic.balancer import HEALTHY_THRESHOLD
-from simswarm.worlds.sim.traffic.requests import BY_PORT, BrokenConnection, Client, Outcome, Request
+from simswarm.worlds.sim.traffic.requests import (
+    BY_PORT,
+    BrokenConnection,
+    Client,
+    Request,
+    RequestOutcome,
+)
 from simswarm.worlds.sim.world import World
 
 PROBE_TIMEOUT: Duration = 40 * SECOND
@@ -167,7 +173,7 @@ class LiveTraffic(TrafficRunner):
         name = find_called_virtual_ip(view, flow.through or state.service.spec.name, upstream)
         return NO_IPVS.format(f"the virtual IP of {name}") if name else ""
 
-    def _on_attempt(self, sent: PendingRequest, outcome: Outcome) -> None:
+    def _on_attempt(self, sent: PendingRequest, outcome: RequestOutcome) -> None:
         if outcome.error != NOT_MEASURED:
             super()._on_attempt(sent, outcome)
             return
@@ -278,7 +284,7 @@ class LiveTraffic(TrafficRunner):
                 client.probe(request, entry, partial(_on_probe, probes))
 
 
-def _on_probe(probes: _ReadinessProbeState, outcome: Outcome) -> None:
+def _on_probe(probes: _ReadinessProbeState, outcome: RequestOutcome) -> None:
     probes.open -= 1
     if outcome.error:
         probes.next_error = ": ".join(filter(None, (outcome.error, outcome.cause)))

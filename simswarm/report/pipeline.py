@@ -18,7 +18,7 @@ _ELEMENTS = {"failed": "failure", "undecided": "error", "skipped": "skipped"}
 _LEVELS = {"failed": "error", "undecided": "error", "warning": "warning"}
 
 
-class Outcome(NamedTuple):
+class CiOutcome(NamedTuple):
     """The result of one expectation, check or file."""
 
     name: str
@@ -27,15 +27,15 @@ class Outcome(NamedTuple):
     place: Place | None = None
 
 
-def problem_to_outcome(problem: Problem) -> Outcome:
+def problem_to_outcome(problem: Problem) -> CiOutcome:
     """Convert a validation error or warning in an input file to a CI test outcome."""
     name = f"{problem.code} at {problem.file}:{problem.line}:{problem.column}"
     message = "\n".join(filter(None, (problem.message, problem.hint)))
     place = Place(problem.file, problem.line, problem.column)
-    return Outcome(name, "failed" if problem.is_error else "warning", message, place)
+    return CiOutcome(name, "failed" if problem.is_error else "warning", message, place)
 
 
-def format_junit_xml(suite: str, outcomes: Sequence[Outcome]) -> str:
+def format_junit_xml(suite: str, outcomes: Sequence[CiOutcome]) -> str:
     """Return the outcomes as JUnit XML. A warning becomes a passing test with output."""
     statuses = [outcome.status for outcome in outcomes]
     counts: dict[str, Status] = {"failures": "failed", "errors": "undecided", "skipped": "skipped"}
@@ -60,7 +60,7 @@ def format_junit_xml(suite: str, outcomes: Sequence[Outcome]) -> str:
     return re.sub(r"\n(?! *<)", "&#10;", ElementTree.tostring(root).decode("ascii"))
 
 
-def format_github_annotations(outcomes: Sequence[Outcome]) -> Iterator[str]:
+def format_github_annotations(outcomes: Sequence[CiOutcome]) -> Iterator[str]:
     """Yield a GitHub Actions annotation for each failure, undecided result and warning."""
     for outcome in outcomes:
         if outcome.status in _LEVELS:

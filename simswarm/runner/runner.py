@@ -47,7 +47,6 @@ from simswarm.runner.faults import expand
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     MODEL_VERSION,
-    Json,
     compute_overall_verdict,
     serialize_expectation,
     serialize_flow,
@@ -98,6 +97,7 @@ from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
@@ -292,7 +292,7 @@ class ScenarioRunner:
         self._timeline_end: Instant | None = None
         """The end of the scenario, before any wait for requests; None until the run has ended."""
         self.expectations: list[ExpectationResult] = []
-        self.views: list[Json] = []
+        self.views: list[JsonObject] = []
         self._next_view: Instant | None = 0 if views else None
         self._view_period = VIEW_PERIOD
         self._refused = ""

@@ -17,7 +17,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 Kind = Literal["refuse", "cut", "hang", "end", "error"]
@@ -94,7 +94,7 @@ class ApiFault(msgspec.Struct, frozen=True):
         )
 
 
-def parse_fault(definition: Json, nodes: Collection[str]) -> ApiFault:
+def parse_fault(definition: JsonObject, nodes: Collection[str]) -> ApiFault:
     """Parse and validate the definition of an API fault.
 
     Raises:

@@ -14,13 +14,13 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from simswarm.docker.api.event_json import build_event_json
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.versions import Api, get_default_api
 from simswarm.serve.api_faults import ApiFaults, ToolRequest
 from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.networks import OVERLAY
@@ -64,11 +64,11 @@ class LocalContainer:
     state: Container
     created: Instant
     """The creation time on the simulation kernel's clock, like all times in `state`."""
-    endpoints: dict[str, Json] = field(default_factory=dict)
+    endpoints: dict[str, JsonObject] = field(default_factory=dict)
     """The network endpoints by network name, excluding those of the task's networks."""
     network_mode: str = "default"
     auto_remove: bool = False
-    settings: Json = field(default_factory=dict)
+    settings: JsonObject = field(default_factory=dict)
     """The container's `HostConfig`, as the client sent it."""
     connected: list[NetworkSummary] = field(default_factory=list)
     """The networks to which the running container is connected."""
@@ -93,13 +93,15 @@ class Daemon:
     """The time of the node's last boot, on the session's clock."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """The node's containers, keyed by container id."""
-    networks: dict[str, Json] = field(default_factory=dict)
+    networks: dict[str, JsonObject] = field(default_factory=dict)
     volumes: dict[str, LocalVolume] = field(default_factory=dict)
     """The node's volumes by name. The simulated engine shares this dictionary."""
-    execs: dict[str, Json] = field(default_factory=dict)
-    events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
+    execs: dict[str, JsonObject] = field(default_factory=dict)
+    events: deque[tuple[int, JsonObject]] = field(
+        default_factory=lambda: deque(maxlen=HISTORY_LIMIT)
+    )
     """The node-local Docker events, each paired with its serial number."""
-    probe_events: deque[tuple[int, Json]] = field(
+    probe_events: deque[tuple[int, JsonObject]] = field(
         default_factory=lambda: deque(maxlen=HISTORY_LIMIT)
     )
     """The health check events, buffered separately so that they don't evict other events."""
@@ -120,8 +122,8 @@ class Daemon:
         self.events.append(self._build_event(action, container, at, extra_attributes))
 
     def _build_event(
-        self, action: str, container: Container, at: Instant, extra_attributes: Json
-    ) -> tuple[int, Json]:
+        self, action: str, container: Container, at: Instant, extra_attributes: JsonObject
+    ) -> tuple[int, JsonObject]:
         config = container.config
         attributes = {
             **dict(config.labels),
@@ -174,7 +176,7 @@ class Daemon:
                 )
 
     def emit_object_event(
-        self, kind: str, action: str, id: str, at: Instant, attributes: Json
+        self, kind: str, action: str, id: str, at: Instant, attributes: JsonObject
     ) -> None:
         """Emit a Docker event for a node-local object, such as an image or a volume."""
         self.serial += 1
@@ -240,14 +242,14 @@ class ApiState:
     """The Docker API state of all simulated nodes, as plain data that can be copied for a fork."""
 
     daemons: dict[str, Daemon] = field(default_factory=dict)
-    specs: dict[tuple[str, int | None], Json] = field(default_factory=dict)
+    specs: dict[tuple[str, int | None], JsonObject] = field(default_factory=dict)
     """The service specs as clients sent them, keyed by service id and spec version.
 
     Unlike the simulation's model, they distinguish empty fields from absent fields.
     """
     prune_specs_at: int = 0
     """The size of `specs` at which unreferenced entries are next removed."""
-    extras: dict[str, Json] = field(default_factory=dict)
+    extras: dict[str, JsonObject] = field(default_factory=dict)
     """The JSON fields that have no effect on the simulation, keyed by object id."""
     payloads: dict[bytes, bytes] = field(default_factory=dict)
     """The real contents of secrets and configs, keyed by their placeholders."""

@@ -15,7 +15,7 @@ from starlette.responses import Response
 
 from simswarm.docker.api.bodies import decode, parse_json, read_json
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, metadata_to_json
+from simswarm.docker.api.object_json import metadata_to_json
 from simswarm.docker.api.versions import Api
 from simswarm.docker.client.filters import Filters
 from simswarm.docker.client.script import expect_result
@@ -25,6 +25,7 @@ from simswarm.serve.daemons import ApiState, Daemon, Engines
 from simswarm.serve.node_control import NodeControl
 from simswarm.serve.session import MANUAL, Session
 from simswarm.serve.streams import encode_json_line
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model import objects
@@ -64,7 +65,7 @@ class SwarmRequest(ABC):
 
     # ── parameters ───────────────────────────────────────────────────────────────────────────
 
-    def body(self, kind: str) -> Json:
+    def body(self, kind: str) -> JsonObject:
         """Decode the JSON body as the Go struct named `kind`, as defined in `go_structs.py`."""
         text = self.content.decode(errors="replace")
         if self.api.newest >= 42:
@@ -156,7 +157,7 @@ class SwarmRequest(ABC):
         """Convert a time on the nodes' wall clocks to a formatted timestamp for clients."""
         return format_api_timestamp(self.to_client_time(wall))
 
-    def metadata(self, item: objects.StoredObject) -> Json:
+    def metadata(self, item: objects.StoredObject) -> JsonObject:
         """Return an object's id, version and timestamps as Engine API JSON."""
         return metadata_to_json(item.id, item.meta, self.to_client_time)
 

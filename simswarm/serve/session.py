@@ -36,7 +36,7 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.strategies import Strategy
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
-from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 from simswarm.worlds.sim.world import World
 
 PartT = TypeVar("PartT")
@@ -386,7 +386,7 @@ class Session:
             call = actions.Call(node=node, text=f"advertise {endpoint}", advertise=str(endpoint))
             self.inject(Event.model_construct(id=None, call=call))
 
-    async def send_request(self, request: actions.Request) -> Outcome:
+    async def send_request(self, request: actions.Request) -> RequestOutcome:
         """Send the request of a `request` event, and return its outcome.
 
         Raises:
@@ -395,7 +395,7 @@ class Session:
         if not self.runner.scenario.cluster.requests:
             raise FailedPrecondition("a request needs the setting cluster.requests=on")
         return await self._inject_and_wait(
-            Event.model_construct(id=None, request=request), asyncio.Queue[Outcome]()
+            Event.model_construct(id=None, request=request), asyncio.Queue[RequestOutcome]()
         )
 
     async def _inject_and_wait(self, event: Event, responses: asyncio.Queue[PartT]) -> PartT:

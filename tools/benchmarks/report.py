@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median
-from typing import Any
 
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.words import plural
 from tools.benchmarks.cluster import CASES, Case, Figures
 
-Json = dict[str, Any]
 PAIRS = (("idle-5-bare", "idle-5"), ("writes-25-bare", "writes-25"))
 """Cases without invariants, and the same with them."""
 
@@ -23,9 +22,9 @@ class Report:
     rounds: int
     origin: str
     """The command and the commit, from `written_by`."""
-    swarms: list[Json] = field(default_factory=list)
-    ratios: list[Json] = field(default_factory=list)
-    parts: dict[str, Json] = field(default_factory=dict)
+    swarms: list[JsonObject] = field(default_factory=list)
+    ratios: list[JsonObject] = field(default_factory=list)
+    parts: dict[str, JsonObject] = field(default_factory=dict)
     """The results of single components, such as `raft-core`, by name."""
 
     def add_swarm(self, case: Case, figures: Sequence[Figures]) -> None:
@@ -41,7 +40,7 @@ class Report:
                 name = f"{watched}: CPU time with invariants, to without"
                 self.ratios.append({"name": name, "ratio": round(value, 3)})
 
-    def as_json(self) -> Json:
+    def as_json(self) -> JsonObject:
         """Return the results for `results/benchmarks.json`."""
         return {
             "origin": self.origin,
@@ -75,7 +74,7 @@ class Report:
         return "\n\n".join(sections) + "\n"
 
 
-def summary(case: Case, figures: Sequence[Figures]) -> Json:
+def summary(case: Case, figures: Sequence[Figures]) -> JsonObject:
     """Return the medians of one case over its rounds, and compare them with the targets."""
     first = figures[0]
     cpu = median(figure.cpu for figure in figures)
@@ -83,7 +82,7 @@ def summary(case: Case, figures: Sequence[Figures]) -> Json:
     rss = max(figure.rss for figure in figures)
     creation = median(figure.creation_cpu for figure in figures)
     created = first.tasks / creation if creation else None
-    row: Json = {
+    row: JsonObject = {
         "name": case.name,
         "title": case.title,
         "simulated_seconds": first.simulated,
@@ -141,7 +140,7 @@ def _sentence(machine: Mapping[str, str | int]) -> str:
     return f"{details[:1].upper()}{details[1:]}."
 
 
-def _swarm_table(rows: Sequence[Json]) -> str:
+def _swarm_table(rows: Sequence[JsonObject]) -> str:
     head = (
         "swarm",
         "simulated s per CPU s",
@@ -168,7 +167,7 @@ def _swarm_table(rows: Sequence[Json]) -> str:
     )
 
 
-def _target_table(rows: Sequence[Json]) -> str:
+def _target_table(rows: Sequence[JsonObject]) -> str:
     head = ("swarm", "target", "limit", "measured", "")
     return _table(
         head,
@@ -186,12 +185,12 @@ def _target_table(rows: Sequence[Json]) -> str:
     )
 
 
-def _ratio_table(ratios: Sequence[Json]) -> str:
+def _ratio_table(ratios: Sequence[JsonObject]) -> str:
     rows = [(ratio["name"], f"{ratio['ratio']:.2f}") for ratio in ratios]
     return _table(("ratio", "measured"), rows)
 
 
-def _part_table(result: Json) -> str:
+def _part_table(result: JsonObject) -> str:
     return _table(("figure", "value"), [(key, str(value)) for key, value in result.items()])
 
 

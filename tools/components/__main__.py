@@ -18,6 +18,7 @@ from functools import partial
 from typing import Any, TextIO
 
 from simswarm.swarm.base.errors import SimswarmError
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.manager.orchestrator.enforcers import ConstraintEnforcer
 from simswarm.swarm.manager.orchestrator.global_services import GlobalOrchestrator
@@ -34,9 +35,8 @@ from tools.components import (
     rolling,
     stack_files,
 )
-from tools.components.objects import Json
 
-COMPONENTS: Mapping[str, Callable[[Json], Json]] = {
+COMPONENTS: Mapping[str, Callable[[JsonMapping], JsonMapping]] = {
     "allocator": networks.allocator,
     "broadcast_queue": gossip.broadcast_queue,
     "constraints": loops.constraints,
@@ -66,7 +66,7 @@ class InvalidCase(Exception):
     """A line of the input is not a case."""
 
 
-def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[Json]:
+def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[JsonMapping]:
     """Yield the answer to each line.
 
     Raises:
@@ -78,14 +78,14 @@ def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[Js
             continue
         case, case_input = _case(number, line)
         try:
-            found: Json = answer(case_input)
+            found: JsonMapping = answer(case_input)
         except (SimswarmError, LookupError, TypeError, ValueError, AttributeError) as error:
             print(printable(f"case {case}: {type(error).__name__}: {error}"), file=errors)
             found = {}
         yield {"case": case, "answer": found}
 
 
-def _case(number: int, line: str) -> tuple[Any, Json]:
+def _case(number: int, line: str) -> tuple[Any, JsonMapping]:
     try:
         read = json.loads(line)
         case, case_input = read["case"], read["input"]

@@ -19,6 +19,7 @@ from typing import Any
 
 from simswarm.swarm.base.effects import CancelTimer, Outbox, SetTimer, TimerKey
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import SECOND, Now
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
@@ -27,7 +28,6 @@ from simswarm.swarm.model.specs import ClusterSpec
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.store import ObjectChange, Outcome, Put, Selector, Store, Tx
 from tools.components import objects
-from tools.components.objects import Json
 
 START = Now(mono=1_000 * SECOND, wall=1_700_000_000 * SECOND)
 
@@ -173,7 +173,7 @@ class Case:
     defined: set[str] = field(default_factory=set)
     """Ids of tasks that the case defines; the component created all others."""
 
-    def load(self, case: Json) -> None:
+    def load(self, case: JsonMapping) -> None:
         """Load the objects that the case starts with."""
         start = self.bench.out.now.wall
         self.services = {item["id"]: objects.service(item) for item in case.get("services") or ()}
@@ -182,7 +182,7 @@ class Case:
         self.defined = {task.id for task in tasks}
         self.bench.load(*nodes, *self.services.values(), *tasks)
 
-    def step(self, operations: list[Json]) -> None:
+    def step(self, operations: list[JsonMapping]) -> None:
         """Carry out one step: first the waits, then all changes in one transaction."""
         for operation in operations:
             if operation["op"] == "wait":
@@ -194,7 +194,7 @@ class Case:
 
         self.bench.change(write)
 
-    def operate(self, tx: Tx, operation: Json) -> None:
+    def operate(self, tx: Tx, operation: JsonMapping) -> None:
         match operation["op"]:
             case "create_node" | "update_node":
                 _put(tx, objects.node(operation["node"]))
@@ -229,7 +229,7 @@ def _put(tx: Tx, item: Any) -> None:
         tx.update(replace(item, meta=stored.meta))
 
 
-def _set_states(tx: Tx, operation: Json) -> None:
+def _set_states(tx: Tx, operation: JsonMapping) -> None:
     task = tx.get(Task, operation["id"])
     if task is None:
         return
@@ -241,7 +241,7 @@ def _set_states(tx: Tx, operation: Json) -> None:
     tx.update(task)
 
 
-def _is_selected(task: Task, operation: Json) -> bool:
+def _is_selected(task: Task, operation: JsonMapping) -> bool:
     if task.status.state > TaskState.RUNNING:
         return False
     if operation["op"] == "ending_tasks_state":

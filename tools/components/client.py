@@ -34,6 +34,7 @@ from simswarm.docker.errors import Refusal
 from simswarm.docker.wording import reword_for_versions
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import NotFound, SimswarmError, Unsupported
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.manager.ca.bootstrap import (
     InitialSwarmState,
@@ -69,7 +70,6 @@ from simswarm.swarm.wire.control import (
 )
 from tools.components.bench import START
 from tools.components.manager import Manager
-from tools.components.objects import Json
 
 MANAGERS = ("m1", "m2", "m3")
 _WORKERS = ("w1", "w2")
@@ -134,14 +134,14 @@ class Swarm:
     def __init__(self, context: Context, *, as_sent: bool = False) -> None:
         """`as_sent`: show new services as the client sent them, not as the swarm stores them."""
         self._context, self._as_sent = context, as_sent
-        self._sent: dict[str, Json] = {}
+        self._sent: dict[str, JsonMapping] = {}
         self._manager = Manager(MANAGERS)
         bench = self._manager.bench
         bench.change(partial(_create_initial_objects, bench.entropy))
         self._names = {stored_object.id: _name(stored_object) for stored_object in self._stored()}
         """By id, also of objects that are gone."""
 
-    def run(self, line: str) -> Json:
+    def run(self, line: str) -> JsonMapping:
         """Run a command line; return its exit code, output and the objects that it has changed."""
         proposals = self._manager.bench.proposer.committed
         before, local = len(proposals), dict(self._context.local_networks)
@@ -259,7 +259,7 @@ def _title(item: StoredObject) -> str:
     return f"{type(item).__name__.lower()} {_name(item)}"
 
 
-def _shown(item: StoredObject) -> Json:
+def _shown(item: StoredObject) -> JsonMapping:
     match item:
         case Service(spec=spec):
             return service_spec_to_json(spec)
@@ -275,7 +275,7 @@ def _shown(item: StoredObject) -> Json:
     raise Unsupported(f"a {type(item).__name__} is not shown yet")
 
 
-def _network(spec: NetworkSpec) -> Json:
+def _network(spec: NetworkSpec) -> JsonMapping:
     """Convert a network to the request that creates it."""
     plan = spec.addresses or IpamConfig()
     source = plan.driver or Driver()
@@ -300,7 +300,7 @@ def _network(spec: NetworkSpec) -> Json:
     }
 
 
-def service_commands(given: Json) -> Json:
+def service_commands(given: JsonMapping) -> JsonMapping:
     """Run command lines one after the other on one swarm; return the outcome of each."""
     swarm = Swarm(Context(given.get("files") or {}, {"GIVEN": "outside"}))
     return {"steps": [swarm.run(line) for line in given["lines"]]}

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Instant
 from simswarm.swarm.gossip import discovery as dns
 from simswarm.swarm.gossip import memberlist as ml
@@ -19,7 +20,6 @@ from simswarm.swarm.gossip import networkdb as db
 from simswarm.swarm.gossip import overlay, timing
 from simswarm.swarm.gossip import probe as swim
 from simswarm.swarm.gossip.broadcasts import BroadcastQueue, compute_retransmit_limit
-from tools.components.objects import Json
 
 NAME, ADDRESS = "n0", "10.0.0.100"
 
@@ -50,7 +50,7 @@ def _member_list(events: Recorder, now: Instant = 0) -> ml.MemberList:
     return members
 
 
-def memberlist(case: Json) -> Json:
+def memberlist(case: JsonMapping) -> JsonMapping:
     """Return the events and facts after each message."""
     recorder, now = Recorder(), 0
     members = _member_list(recorder)
@@ -83,7 +83,7 @@ def memberlist(case: Json) -> Json:
     return {"steps": steps}
 
 
-def _record(data: Json) -> ml.MemberRecord:
+def _record(data: JsonMapping) -> ml.MemberRecord:
     state = ml.MemberState[data["state"].upper()]
     incarnation = data.get("incarnation", 0)
     return ml.MemberRecord(data["node"], data.get("addr", ""), incarnation, state)
@@ -111,7 +111,7 @@ def _queued(members: ml.MemberList, name: str) -> str:
     return ", ".join(sorted(texts))
 
 
-def broadcast_queue(case: Json) -> Json:
+def broadcast_queue(case: JsonMapping) -> JsonMapping:
     """Return the packets that the queue fills, and the messages that it is finished with."""
     queue: BroadcastQueue[str] = BroadcastQueue()
     steps = []
@@ -125,7 +125,7 @@ def broadcast_queue(case: Json) -> Json:
     return {"steps": steps}
 
 
-def swim_timers(case: Json) -> Json:
+def swim_timers(case: JsonMapping) -> JsonMapping:
     """Return the retransmission count, interval or timeout of SWIM that the case asks for."""
     match case["op"]:
         case "retransmits":
@@ -135,7 +135,7 @@ def swim_timers(case: Json) -> Json:
             return {"seconds": timing.compute_push_pull_interval(case["members"]) // SECOND}
         case "health":
             health = timing.Health()
-            answer: Json = {"scores": [], "probe_seconds": []}
+            answer: JsonMapping = {"scores": [], "probe_seconds": []}
             for change in case["deltas"]:
                 health.change(change)
                 answer["scores"].append(health.score)
@@ -146,7 +146,7 @@ def swim_timers(case: Json) -> Json:
     raise ValueError(f"unknown operation {case['op']}")
 
 
-def _suspicion(size: int, suspects: Iterable[Json]) -> Json:
+def _suspicion(size: int, suspects: Iterable[JsonMapping]) -> JsonMapping:
     members, now = _member_list(Recorder()), 0
     for number in range(1, size):
         members.receive(ml.Alive(f"m{number}", f"10.1.{number >> 8}.{number & 255}", 1), now)
@@ -167,7 +167,7 @@ def _suspicion(size: int, suspects: Iterable[Json]) -> Json:
     return {"passed_on": passed_on, "dead_after_ms": suspect.changed // MILLISECOND}
 
 
-def swim_probe(case: Json) -> Json:
+def swim_probe(case: JsonMapping) -> JsonMapping:
     """Return the messages of one probe, and its outcome."""
     return _ProbeRun(case).run()
 
@@ -175,7 +175,7 @@ def swim_probe(case: Json) -> Json:
 class _ProbeRun:
     """One SWIM probe, whose responses arrive at the times that the test case specifies."""
 
-    def __init__(self, case: Json) -> None:
+    def __init__(self, case: JsonMapping) -> None:
         self._case = case
         self._relays = {relay["node"]: relay for relay in case.get("relays") or ()}
         self._members = _member_list(Recorder())
@@ -192,7 +192,7 @@ class _ProbeRun:
         self._answers: list[tuple[Instant, int, str]] = []
         self._sent: list[str] = []
 
-    def run(self) -> Json:
+    def run(self) -> JsonMapping:
         members, target = self._members, self._members.members[self._case["target"]]
         entropy = _RoundRobin("relays")
         probe = swim.Probe(members, target, 1, entropy, self._send, 0)
@@ -236,7 +236,7 @@ class _ProbeRun:
                 if wants_nack:
                     self._answer(self._relays[to.name], "nack")
 
-    def _answer(self, data: Json, kind: str) -> None:
+    def _answer(self, data: JsonMapping, kind: str) -> None:
         if f"{kind}_ms" in data:
             at = self._now + data[f"{kind}_ms"] * MILLISECOND
             heapq.heappush(self._answers, (at, len(self._answers), kind))
@@ -255,7 +255,7 @@ class _RoundRobin(Entropy):
 # ── NetworkDB ────────────────────────────────────────────────────────────────────────────────────
 
 
-def networkdb(case: Json) -> Json:
+def networkdb(case: JsonMapping) -> JsonMapping:
     """Return the events, the messages and the facts after each step."""
     recorder = Recorder()
     node = db.NetworkDB(NAME, ADDRESS, recorder)
@@ -273,7 +273,7 @@ def networkdb(case: Json) -> Json:
     return {"steps": steps}
 
 
-def _run_step(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
+def _run_step(node: db.NetworkDB, step: JsonMapping, sent: list[str]) -> None:
     name, network, time = step.get("node", ""), step.get("network", ""), step.get("ltime", 0)
     place = db.Key(network, step.get("table", ""), step.get("key", ""))
     match step["op"]:
@@ -311,7 +311,7 @@ def _run_step(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
             raise ValueError(f"unknown operation {unknown}")
 
 
-def _table_event(data: Json) -> db.TableEvent:
+def _table_event(data: JsonMapping) -> db.TableEvent:
     return db.TableEvent(
         db.Change[data["type"].upper()],
         data["node"],
@@ -324,13 +324,13 @@ def _table_event(data: Json) -> db.TableEvent:
     )
 
 
-def _sync(data: Json, *, is_reply: bool) -> db.BulkSync:
+def _sync(data: JsonMapping, *, is_reply: bool) -> db.BulkSync:
     entries = tuple(map(_table_event, data.get("entries") or ()))
     networks = tuple(data.get("networks") or ())
     return db.BulkSync(data["node"], data.get("ltime", 0), networks, entries, is_reply)
 
 
-def _exchange_state(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
+def _exchange_state(node: db.NetworkDB, step: JsonMapping, sent: list[str]) -> None:
     ours = node.state(joins=step.get("join", False))
     sent.append(f"state @{ours.time}")
     for attachment in ours.attachments:
@@ -348,7 +348,7 @@ def _exchange_state(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
     node.merge(db.NetworkState(step["node"], step.get("ltime", 0), tuple(attachments)))
 
 
-def _join(node: db.NetworkDB, network: str, reply: Json, sent: list[str]) -> None:
+def _join(node: db.NetworkDB, network: str, reply: JsonMapping, sent: list[str]) -> None:
     for peer in node.join_network(network):
         sync = node.bulk_sync(peer)
         _send_sync(sent, peer, sync)
@@ -412,7 +412,7 @@ def _verb(leaves: bool) -> str:
 # ── service discovery and overlay ────────────────────────────────────────────────────────────────
 
 
-def discovery(case: Json) -> Json:
+def discovery(case: JsonMapping) -> JsonMapping:
     """Return the names, load balancers and open ports after each event of the endpoint table."""
     endpoints = {id: _endpoint(id, endpoint) for id, endpoint in case["endpoints"].items()}
     node, steps = dns.ServiceDiscovery(), []
@@ -429,7 +429,7 @@ def discovery(case: Json) -> Json:
     return {"steps": steps}
 
 
-def _endpoint(id: str, data: Json) -> dns.Endpoint:
+def _endpoint(id: str, data: JsonMapping) -> dns.Endpoint:
     ports = [
         dns.IngressPort(port["published"], port["target"], port.get("protocol", "tcp"))
         for port in data.get("ports") or ()
@@ -476,7 +476,7 @@ def _listed(texts: Iterable[str]) -> str:
     return " ".join(sorted(texts))
 
 
-def overlay_peers(case: Json) -> Json:
+def overlay_peers(case: JsonMapping) -> JsonMapping:
     """Return a network's peers, and the kernel's neighbor and FDB entries, after each event."""
     node, steps = overlay.OverlayPeers("192.168.0.1"), []
     for step in case["steps"]:

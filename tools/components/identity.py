@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from simswarm.swarm.base.entropy import Entropy, combine_ids, new_id
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.model.objects import Task, TaskState, TaskStatus
 from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
 from simswarm.swarm.pki.tokens import new_token, parse_token
-from tools.components.objects import Json
 
 
 class FixedBytes(Entropy):
@@ -22,7 +22,7 @@ class FixedBytes(Entropy):
         return self._data
 
 
-def identity(case: Json) -> Json:
+def identity(case: JsonMapping) -> JsonMapping:
     """Run one operation on ids or tokens."""
     match case["op"]:
         case "new_id":
@@ -39,7 +39,7 @@ def identity(case: Json) -> Json:
             raise Unsupported(f"identity: unknown op {op!r}")
 
 
-def _parsed(text: str) -> Json:
+def _parsed(text: str) -> JsonMapping:
     try:
         token = parse_token(text)
     except InvalidSpec as error:
@@ -53,7 +53,7 @@ def _parsed(text: str) -> Json:
     }
 
 
-def naming(case: Json) -> Json:
+def naming(case: JsonMapping) -> JsonMapping:
     """Return a task's display name."""
     task = Task(
         case["id"],

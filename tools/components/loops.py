@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import Any
 
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.constraints import node_matches, parse
 from simswarm.swarm.model.objects import STATE_NAMES, Service, Task
 from tools.components import objects
 from tools.components.bench import Bench, Case, cluster
-from tools.components.objects import Json
 
 _SCHEDULER_QUIET = 0.6
 """Seconds without changes after which the scheduler has placed all that it had collected."""
@@ -20,11 +20,11 @@ _SCHEDULER_QUIET = 0.6
 
 def orchestrator(
     kind: Callable[[Leadership], ControlLoop],
-    data: Json,
+    data: JsonMapping,
     *,
     step_seconds: float = 0.15,
     with_texts: bool = False,
-) -> Json:
+) -> JsonMapping:
     """Run one control loop; return a snapshot after its start and after each step.
 
     Args:
@@ -47,7 +47,7 @@ def orchestrator(
     return {"outcome": outcome}
 
 
-def constraints(case: Json) -> Json:
+def constraints(case: JsonMapping) -> JsonMapping:
     """Return which nodes satisfy all constraints, or why the constraints can't be parsed."""
     try:
         parsed = parse(case.get("constraints") or ())
@@ -57,7 +57,7 @@ def constraints(case: Json) -> Json:
     return {"error": None, "matches": [node_matches(parsed, node) for node in nodes]}
 
 
-def scheduler(data: Json) -> Json:
+def scheduler(data: JsonMapping) -> JsonMapping:
     """Run the scheduler; return where each task was placed, or why it wasn't."""
     bench = Bench()
     case = Case(bench)
@@ -70,7 +70,7 @@ def scheduler(data: Json) -> Json:
     return {"tasks": {task.id: _facts(task) for task in bench.tasks()}}
 
 
-def _snapshot(case: Case, *, with_texts: bool) -> Json:
+def _snapshot(case: Case, *, with_texts: bool) -> JsonMapping:
     tasks: list[dict[str, Any]] = []
     for task in case.bench.tasks():
         known: dict[str, Any] = {

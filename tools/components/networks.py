@@ -7,6 +7,7 @@ from operator import methodcaller
 from typing import Any
 
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.manager.orchestrator.tasks import new_task
@@ -16,13 +17,12 @@ from simswarm.swarm.model.specs import Port
 from simswarm.swarm.store import Tx
 from tools.components import objects
 from tools.components.bench import Bench, Case
-from tools.components.objects import Json
 
 _QUIET = 0.08
 """Simulated seconds in which the allocator finishes each step."""
 
 
-def allocator(case: Json) -> Json:
+def allocator(case: JsonMapping) -> JsonMapping:
     """Run the allocator: create the networks one by one, then carry out the steps."""
     bench = Bench()
     networks = [_network(item) for item in case.get("networks") or ()]
@@ -40,7 +40,7 @@ def allocator(case: Json) -> Json:
     return {"after_each_step": after}
 
 
-def _network(item: Json) -> Network:
+def _network(item: JsonMapping) -> Network:
     plan = None
     if item.get("subnet"):
         plan = IpamConfig(subnets=(Subnet(item["subnet"], gateway=item.get("gateway") or ""),))
@@ -49,7 +49,7 @@ def _network(item: Json) -> Network:
     return Network(item["id"], NetworkSpec(item["id"], driver, addresses=plan, ingress=ingress))
 
 
-def _operate(bench: Bench, step: Json, tx: Tx) -> None:
+def _operate(bench: Bench, step: JsonMapping, tx: Tx) -> None:
     match step["op"]:
         case "create_service":
             tx.create(_service(step))
@@ -70,14 +70,14 @@ def _operate(bench: Bench, step: Json, tx: Tx) -> None:
             Case(bench).operate(tx, step)
 
 
-def _service(step: Json) -> Service:
+def _service(step: JsonMapping) -> Service:
     service = objects.service(step["service"])
     networks = tuple(NetworkReference(id) for id in step.get("networks") or ())
     task = replace(service.spec.task, networks=networks)
     return replace(service, spec=replace(service.spec, task=task))
 
 
-def _snapshot(bench: Bench) -> Json:
+def _snapshot(bench: Bench) -> JsonMapping:
     store = bench.store
     return {
         "networks": {network.id: _network_facts(network) for network in store.find(Network)},

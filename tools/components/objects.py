@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model import specs
@@ -24,8 +24,6 @@ from simswarm.swarm.model.objects import (
     TaskStatus,
 )
 
-Json = Mapping[str, Any]
-
 
 def state(name: str) -> TaskState:
     """Return the task state with this name."""
@@ -37,7 +35,7 @@ def nanoseconds(seconds: float | None) -> int | None:
     return None if seconds is None else round(seconds * SECOND)
 
 
-def generic(items: list[Json] | None) -> tuple[specs.GenericResource, ...]:
+def generic(items: list[JsonMapping] | None) -> tuple[specs.GenericResource, ...]:
     """Read named and counted generic resources."""
     return tuple(
         specs.GenericResource(item["kind"], 0, item["name"])
@@ -47,7 +45,7 @@ def generic(items: list[Json] | None) -> tuple[specs.GenericResource, ...]:
     )
 
 
-def resources(item: Json | None) -> specs.Resources:
+def resources(item: JsonMapping | None) -> specs.Resources:
     """Read the resources of a node, or the reservations of a task."""
     item = item or {}
     return specs.Resources(
@@ -55,7 +53,7 @@ def resources(item: Json | None) -> specs.Resources:
     )
 
 
-def node(item: Json) -> Node:
+def node(item: JsonMapping) -> Node:
     """Read a node."""
     description = None
     if item.get("description") is not None:
@@ -86,7 +84,7 @@ def node(item: Json) -> Node:
     )
 
 
-def restart_policy(item: Json | None) -> specs.RestartPolicy | None:
+def restart_policy(item: JsonMapping | None) -> specs.RestartPolicy | None:
     """Read a restart policy; None if there is none."""
     if item is None:
         return None
@@ -98,7 +96,7 @@ def restart_policy(item: Json | None) -> specs.RestartPolicy | None:
     )
 
 
-def task_spec(item: Json | None) -> specs.TaskSpec:
+def task_spec(item: JsonMapping | None) -> specs.TaskSpec:
     """Read the task template of a service, or the spec of a task."""
     item = item or {}
     placement = item.get("placement") or {}
@@ -132,7 +130,7 @@ def task_spec(item: Json | None) -> specs.TaskSpec:
     )
 
 
-def ports(items: list[Json] | None) -> tuple[specs.Port, ...]:
+def ports(items: list[JsonMapping] | None) -> tuple[specs.Port, ...]:
     """Read published ports."""
     return tuple(
         specs.Port(
@@ -146,7 +144,7 @@ def ports(items: list[Json] | None) -> tuple[specs.Port, ...]:
     )
 
 
-def update_config(item: Json | None) -> specs.UpdateConfig | None:
+def update_config(item: JsonMapping | None) -> specs.UpdateConfig | None:
     """Read the settings for updates or rollbacks."""
     if item is None:
         return None
@@ -160,7 +158,7 @@ def update_config(item: Json | None) -> specs.UpdateConfig | None:
     )
 
 
-def endpoint(item: Json) -> specs.EndpointSpec | None:
+def endpoint(item: JsonMapping) -> specs.EndpointSpec | None:
     """Read an endpoint spec; None without ports and mode."""
     if not item.get("ports") and not item.get("endpoint_mode"):
         return None
@@ -168,7 +166,7 @@ def endpoint(item: Json) -> specs.EndpointSpec | None:
     return specs.EndpointSpec(mode, ports(item.get("ports")))
 
 
-def service(item: Json) -> Service:
+def service(item: JsonMapping) -> Service:
     """Read a service."""
     iteration = item.get("job_iteration")
     return Service(
@@ -186,7 +184,7 @@ def service(item: Json) -> Service:
     )
 
 
-def mode(item: Json) -> specs.ServiceMode:
+def mode(item: JsonMapping) -> specs.ServiceMode:
     """Read a service's mode."""
     match item["mode"]:
         case "replicated":
@@ -202,7 +200,7 @@ def mode(item: Json) -> specs.ServiceMode:
     raise InvalidSpec(f"unknown mode {item['mode']!r}")
 
 
-def task(item: Json, services: Mapping[str, Service], start: int) -> Task:
+def task(item: JsonMapping, services: Mapping[str, Service], start: int) -> Task:
     """Read a task. The case gives times as seconds before `start`."""
     owner = services.get(item.get("service_id", ""))
     own_ports = ports(item.get("ports"))

@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.networks import Driver, NetworkReference, NetworkSpec
 from simswarm.swarm.model.objects import Service
@@ -19,7 +20,6 @@ from simswarm.swarm.store import by_name
 from simswarm.swarm.wire import control
 from tools.components import objects
 from tools.components.manager import Manager
-from tools.components.objects import Json
 
 
 class _Client:
@@ -30,7 +30,7 @@ class _Client:
         self._ids: dict[str, str] = {}
         """Ids of created objects, by kind and name; kept after an object is removed."""
 
-    def call(self, data: Json) -> Json:
+    def call(self, data: JsonMapping) -> JsonMapping:
         """Make a request; return its gRPC code and message."""
         result = self._manager.ask(self._request(data))
         if isinstance(result, control.CallFailed):
@@ -39,7 +39,7 @@ class _Client:
         self._remember(data, result)
         return {"code": "OK", "message": ""}
 
-    def _remember(self, data: Json, result: control.Result) -> None:
+    def _remember(self, data: JsonMapping, result: control.Result) -> None:
         match result:
             case control.SecretOrConfigResult(item):
                 self._ids[f"{data['call'].removeprefix('create_')}:{data['name']}"] = item.id
@@ -48,7 +48,7 @@ class _Client:
             case control.ServiceResult(service):
                 self._ids[f"service {service.spec.name}"] = service.id
 
-    def _request(self, item: Json) -> control.Request:
+    def _request(self, item: JsonMapping) -> control.Request:
         match item["call"]:
             case "create_secret" | "create_config" as call:
                 kind = cast("SecretOrConfigKind", call.removeprefix("create_"))
@@ -71,7 +71,7 @@ class _Client:
             case call:
                 raise Unsupported(f"validation: unknown call {call!r}")
 
-    def _update(self, data: Json) -> control.Request:
+    def _update(self, data: JsonMapping) -> control.Request:
         id, version = self._service(data["target"])
         match data["version"]:
             case "none":
@@ -90,7 +90,7 @@ class _Client:
     def _id(self, kind: str, name: str) -> str:
         return self._ids.get(f"{kind}:{name}", name)
 
-    def _spec(self, data: Json) -> ServiceSpec:
+    def _spec(self, data: JsonMapping) -> ServiceSpec:
         task = objects.task_spec(data.get("task"))
         container = replace(
             task.container,
@@ -120,7 +120,7 @@ class _Client:
             endpoint=objects.endpoint(data),
         )
 
-    def _references(self, kind: str, references: list[Json] | None) -> tuple[Reference, ...]:
+    def _references(self, kind: str, references: list[JsonMapping] | None) -> tuple[Reference, ...]:
         return tuple(
             Reference(
                 self._id(kind, reference.get("id", "")),
@@ -138,12 +138,12 @@ class _Client:
         return text
 
 
-def _network(data: Json) -> NetworkSpec:
+def _network(data: JsonMapping) -> NetworkSpec:
     driver = Driver(data["driver"]) if data.get("driver") else None
     return NetworkSpec(data.get("name", ""), driver, ingress=bool(data.get("ingress")))
 
 
-def _health(data: Json | None) -> HealthCheck | None:
+def _health(data: JsonMapping | None) -> HealthCheck | None:
     if data is None:
         return None
     return HealthCheck(
@@ -154,14 +154,14 @@ def _health(data: Json | None) -> HealthCheck | None:
     )
 
 
-def _mode(data: Json) -> ServiceMode:
+def _mode(data: JsonMapping) -> ServiceMode:
     """Return the mode, or None for an unknown one, which clients other than docker's can send."""
     if data["mode"] in ("replicated", "global", "replicated_job", "global_job"):
         return objects.mode(data)
     return cast("ServiceMode", None)
 
 
-def validation(data: Json) -> Json:
+def validation(data: JsonMapping) -> JsonMapping:
     """Return the outcome of every request."""
     client = _Client()
     results: list[Any] = [client.call(call) for call in data["calls"]]

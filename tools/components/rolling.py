@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
@@ -24,7 +25,6 @@ from simswarm.swarm.model.objects import STATE_NAMES, Service, Task, TaskState
 from simswarm.swarm.store import Change, Created, Deleted, Outcome, Tx, Updated
 from tools.components import objects
 from tools.components.bench import Bench, Case, Step, cluster
-from tools.components.objects import Json
 
 FINAL = ("completed", "paused", "rollback_paused", "rollback_completed")
 SETTLE_TIME = round(0.45 * SECOND)
@@ -95,7 +95,7 @@ class Recorder:
             ):
                 self._updating_slots.pop(task.slot, None)
 
-    def outcome(self) -> Json:
+    def outcome(self) -> JsonMapping:
         """Return the record in the form of a recorded answer."""
         return {
             "messages": self.messages,
@@ -108,7 +108,7 @@ class Recorder:
 class Agent:
     """Reports the state that each task should reach, after a delay; some tasks fail."""
 
-    def __init__(self, bench: Bench, behaviour: Json, version: int) -> None:
+    def __init__(self, bench: Bench, behaviour: JsonMapping, version: int) -> None:
         self.version = version
         self._bench = bench
         self._behaviour = behaviour
@@ -177,7 +177,7 @@ class Agent:
         tx.update(replace(task, status=replace(task.status, state=state, timestamp=tx.now.wall)))
 
 
-def updater(data: Json) -> Json:
+def updater(data: JsonMapping) -> JsonMapping:
     """Run the replicated orchestrator through one update, until nothing changes any more."""
     bench = Bench()
     case = Case(bench)

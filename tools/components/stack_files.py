@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 
 from simswarm.docker.compose.loader import ComposeFile, format_os_error, load
 from simswarm.docker.compose.model import Config, StackRefusal
+from simswarm.swarm.base.json_types import JsonMapping
 from tools.components.client import Context, Swarm
-from tools.components.objects import Json
 
 _HOME, _ABOVE = "/<home>", "/<above>"
 _FOLDER = f"{_ABOVE}/<folder>"
@@ -54,7 +54,7 @@ class StackFolder(Context):
         )
 
 
-def stack_files(case: Json) -> Json:
+def stack_files(case: JsonMapping) -> JsonMapping:
     """Return the outcome of `docker stack deploy`."""
     client, arguments = case["client"], case["arguments"]
     context = StackFolder(case["files"], case.get("environment") or {}, client)

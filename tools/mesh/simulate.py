@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from simswarm.runner.results.run import Trace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import requests as simulated
 from tools.mesh import cases
 from tools.mesh.cases import CRASHED, ENTRIES, Case, Change, Event, Flow, Outcome, Request, Run
 from tools.servers.simulate import RecordingClient
 
-Json = dict[str, Any]
 BEGIN, END = 20, 90
 """The times of the action, and of the last request that counts."""
 OUTCOMES: Mapping[str, Outcome] = {
@@ -37,10 +36,13 @@ def simulate(case: Case, seed: int) -> Run:
     return Run(quick.requests + slow.requests, quick.events)
 
 
-def scenario(case: Case, flows: tuple[Flow, ...]) -> Json:
+def scenario(case: Case, flows: tuple[Flow, ...]) -> JsonObject:
     """Return the scenario that does what the recorder does."""
-    deploy: Json = {"replicas": case.replicas, "placement": {"constraints": ["node.role==worker"]}}
-    web: Json = {"image": "web", "ports": [f"{cases.PORT}:80"], "deploy": deploy}
+    deploy: JsonObject = {
+        "replicas": case.replicas,
+        "placement": {"constraints": ["node.role==worker"]},
+    }
+    web: JsonObject = {"image": "web", "ports": [f"{cases.PORT}:80"], "deploy": deploy}
     web["stop_grace_period"] = f"{cases.GRACE}s"
     # A slow start, as under emulation, gives the time between two containers a phase of its own.
     image = {"pull": "0s", "start": "6s", "listen": f"{cases.LISTEN}s", "sigterm": "ignore"}
@@ -48,7 +50,7 @@ def scenario(case: Case, flows: tuple[Flow, ...]) -> Json:
         interval = f"{cases.HEALTH_INTERVAL}s"
         web["healthcheck"] = {"test": "test -e /healthy", "interval": interval, "retries": 100}
         image["healthy"] = f"{cases.HEALTHY}s"
-    action: Json = {"crash": CRASHED}
+    action: JsonObject = {"crash": CRASHED}
     if case.action != "crash":
         deploy["update_config"] = {"order": case.action, "delay": f"{case.delay}s"}
         action = {"update": {"service": "web", "force": True}}
@@ -73,7 +75,7 @@ def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
     runner = ScenarioRunner(load_data(scenario(case, flows)), seed=seed, digest=False)
     runner.form()
     assert not runner.begin_failure, runner.begin_failure
-    noted: dict[str, list[simulated.Outcome]] = {}
+    noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))
     hosts = runner.world.hosts.items()

@@ -8,6 +8,7 @@ from typing import Any
 
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import requests as simulated
 from tools.servers.cases import (
@@ -23,7 +24,6 @@ from tools.servers.cases import (
     Unknown,
 )
 
-Json = dict[str, Any]
 OUTCOMES: dict[str, Outcome] = {
     "": "ok",
     simulated.UNKNOWN_HOST: "no address",
@@ -43,10 +43,12 @@ class RecordingClient:
     """A flow's client that records every outcome, since the trace has only the failures."""
 
     client: simulated.Client
-    outcomes: list[simulated.Outcome]
+    outcomes: list[simulated.RequestOutcome]
 
-    def send(self, request: simulated.Request, report: Callable[[simulated.Outcome], None]) -> None:
-        def note(outcome: simulated.Outcome) -> None:
+    def send(
+        self, request: simulated.Request, report: Callable[[simulated.RequestOutcome], None]
+    ) -> None:
+        def note(outcome: simulated.RequestOutcome) -> None:
             self.outcomes.append(outcome)
             report(outcome)
 
@@ -61,7 +63,7 @@ def simulate(case: Case, seed: int) -> Run:
     runner = ScenarioRunner(load_data(scenario(case)), seed=seed, digest=False)
     runner.form()
     assert not runner.begin_failure, runner.begin_failure
-    noted: dict[str, list[simulated.Outcome]] = {}
+    noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))
     first = list(runner.world.hosts["w1"].engine.containers.values())
@@ -105,7 +107,7 @@ def simulate(case: Case, seed: int) -> Run:
             )
 
 
-def scenario(case: Case) -> Json:
+def scenario(case: Case) -> JsonObject:
     """Return the scenario that does what the recorder does."""
     services = {"client": _service("manager"), "web": _service("worker")}
     return {
@@ -117,7 +119,7 @@ def scenario(case: Case) -> Json:
     } | _steps(case, services)
 
 
-def _steps(case: Case, services: Json) -> Json:
+def _steps(case: Case, services: JsonObject) -> JsonObject:
     """Return the keys that differ between cases, and add to `services`."""
     at, web = f"{BEGIN}s", services["web"]
     match case:
@@ -167,12 +169,12 @@ def _steps(case: Case, services: Json) -> Json:
             }
 
 
-def _service(role: str) -> Json:
+def _service(role: str) -> JsonObject:
     deploy = {"endpoint_mode": "dnsrr", "placement": {"constraints": [f"node.role == {role}"]}}
     return {"image": "nginx", "networks": ["appnet"], "deploy": deploy}
 
 
-def _flow(name: str, case: Cut | Stop | Replace | Download, to: str) -> Json:
+def _flow(name: str, case: Cut | Stop | Replace | Download, to: str) -> JsonObject:
     return {
         "name": name,
         "to": to,
@@ -181,9 +183,9 @@ def _flow(name: str, case: Cut | Stop | Replace | Download, to: str) -> Json:
     }
 
 
-def _by_name(name: str, case: Cut | Stop | Replace | Download) -> Json:
+def _by_name(name: str, case: Cut | Stop | Replace | Download) -> JsonObject:
     return _flow(name, case, "web") | {"via": "dnsrr", "from": "client"}
 
 
-def _by_port(name: str, case: Stop | Replace, to: str, node: str) -> Json:
+def _by_port(name: str, case: Stop | Replace, to: str, node: str) -> JsonObject:
     return _flow(name, case, to) | {"via": "host", "entry": node, "balancer": "dns"}

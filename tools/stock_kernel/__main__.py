@@ -18,16 +18,15 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import Any
 
 from simswarm.live.hosts.choice import find_machines
 from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
+from simswarm.swarm.base.json_types import JsonObject
 from tools.origin import REPORTS, written_by
 from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
 
 SWARMS = {"simswarm": "simswarm's nodes", "docker": "Docker's swarm"}
-Json = dict[str, Any]
 WINDOW_REQUESTS = 15
 ENOUGH_REQUESTS = 5
 _UNMEASURED = re.compile(r"(\d+) requests? of '\w+' went unmeasured: ")
@@ -58,7 +57,7 @@ def main() -> int:
     return 0 if not missing and not left and all(map(has_worked, results)) else 1
 
 
-def has_worked(result: Json) -> bool:
+def has_worked(result: JsonObject) -> bool:
     """True if a run was observed to its end, broke no invariant, and everything in it worked."""
     is_sound = result["verdict"] != "fail" and not result["live"].get("undecided")
     return is_sound and all(
@@ -66,7 +65,7 @@ def has_worked(result: Json) -> bool:
     )
 
 
-def _outcome(expectation: Json) -> str:
+def _outcome(expectation: JsonObject) -> str:
     """Describe an expectation's outcome, ignoring timing. Success begins with `works`."""
     verdict, message = expectation["verdict"], expectation["message"]
     if verdict == "pass":
@@ -81,19 +80,21 @@ def _say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def _live(verb: str, url: str, folder: Path, *options: str) -> Json:
+def _live(verb: str, url: str, folder: Path, *options: str) -> JsonObject:
     """Run a command of `simswarm live` on the virtual machine, and return its JSON."""
     command = [sys.executable, "-m", "simswarm", "live", verb, str(HERE / "scenario.yaml")]
     command += ["--on", "default", "--format", "json", *options]
     environment = os.environ | {"DOCKER_HOST": url}
     done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE)
-    answer: Json = json.loads(done.stdout or "{}")
+    answer: JsonObject = json.loads(done.stdout or "{}")
     if not answer or "error" in answer:
         raise SystemExit(f"simswarm live {verb} {' '.join(options)} ended with {done.returncode}")
     return answer
 
 
-def _page(info: Json, missing: list[str], results: list[Json], left: int, origin: str) -> str:
+def _page(
+    info: JsonObject, missing: list[str], results: list[JsonObject], left: int, origin: str
+) -> str:
     security = [option.split(",")[0].removeprefix("name=") for option in info["SecurityOptions"]]
     verdicts = [
         {expectation["name"]: _outcome(expectation) for expectation in run["expectations"]}

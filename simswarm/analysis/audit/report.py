@@ -28,7 +28,7 @@ from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.files.problems import Place
-from simswarm.runner.results.result import Json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.words import plural
 
 Verdict = Literal["pass", "fail", "undecided"]
@@ -171,7 +171,7 @@ class Report:
 
     def to_json(
         self, folder: Path | None = None, *, fail_on: Severity = "outage", strict: bool = False
-    ) -> Json:
+    ) -> JsonObject:
         """Return the report as a dictionary, as described in `docs/reference/audit-checks.md`.
 
         `folder` is the directory of the saved scenarios, or None if they were not saved. `fail_on`
@@ -187,7 +187,7 @@ class Report:
             "runs": self.runs,
         }
 
-    def _entry_to_json(self, entry: Entry, folder: Path | None) -> Json:
+    def _entry_to_json(self, entry: Entry, folder: Path | None) -> JsonObject:
         finding = entry.finding
         return {
             "severity": finding.severity,
@@ -207,7 +207,7 @@ class Report:
             "only_if_server": entry.needs_server,
         }
 
-    def _fix_to_json(self, fix: Fix, service: str | None) -> Json:
+    def _fix_to_json(self, fix: Fix, service: str | None) -> JsonObject:
         changes, origin = fix.changes, find_origin(self.origins, service)
         return {
             "text": fix.description,
@@ -220,7 +220,7 @@ class Report:
         }
 
 
-def _build_stack_file(services: Mapping[str, Json], version: str | None) -> Json:
+def _build_stack_file(services: Mapping[str, JsonObject], version: str | None) -> JsonObject:
     return ({} if version is None else {"version": version}) | {"services": dict(services)}
 
 

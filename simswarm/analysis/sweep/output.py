@@ -17,7 +17,7 @@ from textwrap import wrap
 from simswarm.analysis.sweep.checks import CheckResult
 from simswarm.analysis.sweep.job import COUNTS
 from simswarm.analysis.sweep.sweep import CellSummary
-from simswarm.report.pipeline import Outcome, Status
+from simswarm.report.pipeline import CiOutcome, Status
 from simswarm.report.sample import Sample, build_censoring_notes, format_bound
 from simswarm.swarm.base.words import plural
 
@@ -76,7 +76,7 @@ def format_table(summaries: Sequence[CellSummary], width: int) -> list[str]:
     return lines
 
 
-def build_outcomes(summaries: Sequence[CellSummary]) -> Iterator[Outcome]:
+def build_outcomes(summaries: Sequence[CellSummary]) -> Iterator[CiOutcome]:
     """Yield a test case for each cell and check. It passes only if it passed with every seed."""
     for summary in summaries:
         for name, results in summary.checks.items():
@@ -92,7 +92,7 @@ def build_outcomes(summaries: Sequence[CellSummary]) -> Iterator[Outcome]:
                     f"{status} in {len(seeds)} of {plural(summary.runs, 'run')}: "
                     f"{format_seeds(seeds)}"
                 )
-            yield Outcome(label, status, message)
+            yield CiOutcome(label, status, message)
 
 
 def format_seeds(seeds: Sequence[int]) -> str:

@@ -14,11 +14,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from simswarm.check.history.checking import STEPS, Verdict, check
-from simswarm.check.history.model import Json, Register
+from simswarm.check.history.model import Register
 from simswarm.check.history.picture import format_failure, format_value
 from simswarm.check.history.reading import Line, read
 from simswarm.files.userfiles import open_file, read_lines
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.json_types import JsonValue
 from simswarm.swarm.base.printable import printable
 
 EXIT_CODES = {"linearizable": 0, "not linearizable": 1, "unknown": 3}
@@ -69,7 +70,7 @@ def _build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _parse_json(text: str) -> Json:
+def _parse_json(text: str) -> JsonValue:
     try:
         return json.loads(text)
     except (ValueError, RecursionError):

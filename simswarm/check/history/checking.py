@@ -14,10 +14,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Literal, TypeAlias
 
-from simswarm.check.history.model import Json, Operation, Register
+from simswarm.check.history.model import Operation, Register
 from simswarm.check.history.partition import Timeline, split_by_key
 from simswarm.check.history.search import Search, SearchResult
 from simswarm.check.history.window import FailingWindow, find_shortest_window
+from simswarm.swarm.base.json_types import JsonValue
 from simswarm.swarm.base.values import Value
 
 STEPS = 5_000_000
@@ -29,7 +30,7 @@ Result: TypeAlias = Literal["linearizable", "not linearizable", "unknown"]
 class Window(Value, frozen=True):
     """The shortest time window of a history whose operations are not linearizable."""
 
-    key: Json
+    key: JsonValue
     """The key that the operations access."""
     numbers: tuple[int, ...]
     """The zero-based indexes of `operations` in the history."""
@@ -67,7 +68,7 @@ class Verdict(Value, frozen=True):
 
     Its `key` and `operations` attributes identify the operations that have no valid order.
     """
-    undecided: tuple[Json, ...] = ()
+    undecided: tuple[JsonValue, ...] = ()
     """The keys for which the search reached its step limit."""
 
     def __bool__(self) -> bool:
@@ -163,7 +164,7 @@ def _run_linearizability_searches(searches: Sequence[Search], steps: int) -> lis
 def _find_shortest_failing_window(
     operations: Sequence[Operation], failed_searches: Sequence[tuple[Timeline, Search]], steps: int
 ) -> Window | None:
-    candidates: list[tuple[FailingWindow, Json]] = []
+    candidates: list[tuple[FailingWindow, JsonValue]] = []
     for timeline, search in failed_searches:
         failing_window = find_shortest_window(
             timeline, search.furthest, steps // len(failed_searches)
@@ -183,5 +184,5 @@ def _find_shortest_failing_window(
     )
 
 
-def _count_window_operations(candidate: tuple[FailingWindow, Json]) -> int:
+def _count_window_operations(candidate: tuple[FailingWindow, JsonValue]) -> int:
     return len(candidate[0].inside)

@@ -24,12 +24,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.json_types import JsonValue
 from simswarm.swarm.base.values import Value
 
-Json: TypeAlias = Any
 Frozen: TypeAlias = Hashable
 """A hashable JSON value: see `freeze`."""
 
@@ -45,15 +45,15 @@ class Operation(Value, frozen=True, kw_only=True):
     a compare-and-set that returned false. Values must be representable as JSON.
     """
 
-    client: Json
+    client: JsonValue
     """The client that issued the operation. It is used only in reports."""
     op: str
     """The kind of operation: `"read"`, `"write"`, `"cas"` (compare-and-set) or `"append"`."""
-    key: Json
+    key: JsonValue
     """The key that the operation accesses. Each key is checked independently."""
-    input: Json = None
+    input: JsonValue = None
     """The value for a write, `[old, new]` for a cas, or the suffix or element for an append."""
-    output: Json = None
+    output: JsonValue = None
     """The value that a read returned, or a bool that is True if a cas succeeded.
 
     It is ignored for writes and appends.
@@ -136,13 +136,13 @@ def _is_valid_timestamp(value: object) -> bool:
     return isinstance(value, int) or (isinstance(value, float) and math.isfinite(value))
 
 
-def is_nested_too_deeply(value: Json) -> bool:
+def is_nested_too_deeply(value: JsonValue) -> bool:
     """Return True if a value is nested deeper than `MAX_DEPTH`."""
     if not isinstance(value, (dict, list, tuple)):
         return False
-    level: list[Json] = [value]
+    level: list[JsonValue] = [value]
     for _ in range(MAX_DEPTH):
-        inner: list[Json] = []
+        inner: list[JsonValue] = []
         for item in level:
             if isinstance(item, dict):
                 inner.extend(item.values())
@@ -154,7 +154,7 @@ def is_nested_too_deeply(value: Json) -> bool:
     return True
 
 
-def freeze(value: Json) -> Frozen:
+def freeze(value: JsonValue) -> Frozen:
     """Convert a JSON value to a hashable form that preserves JSON equality."""
     match value:
         case bool():
@@ -239,7 +239,7 @@ class Register(Value, frozen=True):
     A register supports read, write, compare-and-set and append.
     """
 
-    initial: Json = None
+    initial: JsonValue = None
     """The value of every key before its first write."""
 
     def action(self, operation: Operation, empty: Frozen) -> Action | None:
@@ -295,7 +295,7 @@ class Register(Value, frozen=True):
                 return _append_to_value(value, piece)
 
 
-def freeze_or_empty(value: Json, empty: Frozen) -> Frozen:
+def freeze_or_empty(value: JsonValue, empty: Frozen) -> Frozen:
     """Return the hashable form of a value, or `empty` if it is None (see `infer_empty_value`)."""
     return empty if value is None else freeze(value)
 

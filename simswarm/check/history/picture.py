@@ -15,7 +15,8 @@ import json
 from collections.abc import Sequence
 
 from simswarm.check.history.checking import Verdict, Window
-from simswarm.check.history.model import Json, Operation
+from simswarm.check.history.model import Operation
+from simswarm.swarm.base.json_types import JsonValue
 
 WIDTH = 40
 """Maximum width of the bars, in columns."""
@@ -117,7 +118,7 @@ def _draw_timeline_bars(operations: Sequence[Operation]) -> list[str]:
     return bars
 
 
-def format_value(value: Json) -> str:
+def format_value(value: JsonValue) -> str:
     """Format a value as JSON, eliding the middle if it is too long."""
     text = json.dumps(value, ensure_ascii=False)
     # JSON allows half a surrogate pair, but terminals can't show it

@@ -18,7 +18,7 @@ from typing import Any, NoReturn
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.go_structs import MAP, STRUCTS, iter_struct_fields
-from simswarm.docker.api.object_json import Json
+from simswarm.swarm.base.json_types import JsonObject
 
 _BASIC_TYPES = {"time.Duration": "int64", "fs.FileMode": "uint32"}
 _DECODED_AS = {
@@ -73,7 +73,7 @@ def parse_json(text: str) -> Any:
         raise ApiError(400, "exceeded max depth or length of a value") from None
 
 
-def read_json(text: str, kind: str) -> Json:
+def read_json(text: str, kind: str) -> JsonObject:
     """Decode a request body as the Go type `kind`. As in Engine 23 and later, it may be empty."""
     text = text.strip() or "{}"
     try:
@@ -153,7 +153,7 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
     )
 
 
-def _decode_struct(value: Json, struct: str, path: str) -> Json:
+def _decode_struct(value: JsonObject, struct: str, path: str) -> JsonObject:
     by_lowercase_key = {key.lower(): item for key, item in value.items()}
     decoded = {}
     for name, kind, always in _get_decodable_fields(struct):

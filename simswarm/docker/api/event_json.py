@@ -11,7 +11,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from simswarm.docker.api.object_json import Json, enum_name, omit_empty
+from simswarm.docker.api.object_json import enum_name, omit_empty
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.wire.events import SwarmEvent
 
@@ -28,8 +29,8 @@ If an `event` filter includes any of these actions, all of its values are matche
 
 
 def build_event_json(
-    kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant
-) -> Json:
+    kind: str, action: str, id: str, attributes: JsonObject, scope: str, at: Instant
+) -> JsonObject:
     """Build the JSON object of one event in the response to `GET /events`."""
     old_fields = {"status": action, "id": id, "from": attributes.get("image", "")}
     return {
@@ -43,13 +44,13 @@ def build_event_json(
     }
 
 
-def swarm_event_to_json(event: SwarmEvent) -> Json:
+def swarm_event_to_json(event: SwarmEvent) -> JsonObject:
     """Convert a change to a swarm object to an entry of `GET /events`."""
     kind, attributes = event.kind.lower(), dict(event.attributes)
     return build_event_json(kind, enum_name(event.action), event.id, attributes, "swarm", event.at)
 
 
-def matches_filters(event: Json, filters: Sequence[tuple[str, str]]) -> bool:
+def matches_filters(event: JsonObject, filters: Sequence[tuple[str, str]]) -> bool:
     """Return True if a Docker event passes the filters.
 
     All `label` filters must match. For every other filter key, at least one of the values must
@@ -61,7 +62,7 @@ def matches_filters(event: Json, filters: Sequence[tuple[str, str]]) -> bool:
     return all(_matches_filter(event, key, tuple(values)) for key, values in values_by_key.items())
 
 
-def _matches_filter(event: Json, key: str, values: tuple[str, ...]) -> bool:
+def _matches_filter(event: JsonObject, key: str, values: tuple[str, ...]) -> bool:
     id, attributes = event["Actor"]["ID"], event["Actor"]["Attributes"]
     if key in _NAME_FILTERS:
         return any(name.startswith(values) for name in (id, attributes.get("name", "")))

@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
+from simswarm.swarm.base.json_types import JsonObject
 
 _Prefix = IPv4Interface | IPv6Interface
 
 
-def check_ipam(body: Json) -> None:
+def check_ipam(body: JsonObject) -> None:
     """Validate the IPAM config of a `NetworkCreateRequest`. Raise `ApiError` on problems."""
     configs = body.get("IPAM", {}).get("Config", ())
     problems = [
@@ -35,7 +35,7 @@ def _parse_prefix(text: str) -> _Prefix | None:
         return None
 
 
-def _find_ipam_config_problems(config: Json, *, ipv6: bool) -> Iterator[str]:
+def _find_ipam_config_problems(config: JsonObject, *, ipv6: bool) -> Iterator[str]:
     subnet = _parse_prefix(config["Subnet"])
     if subnet is None:
         yield f"invalid subnet {config['Subnet']}: invalid CIDR block notation"

@@ -17,6 +17,7 @@ from functools import lru_cache
 from typing import Any
 
 from simswarm.docker.units import format_api_timestamp, format_pretty_time
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
 from simswarm.swarm.model.networks import Subnet
@@ -42,11 +43,10 @@ SWARM_PORT = 2377
 SERIAL = "com.docker.network.ipam.serial"
 """The option that the manager adds to a network's IPAM driver options."""
 
-Json = dict[str, Any]
 TimeConversion = Callable[[int], int]
 
 
-def metadata_to_json(id: str, meta: Meta, convert: TimeConversion = int) -> Json:
+def metadata_to_json(id: str, meta: Meta, convert: TimeConversion = int) -> JsonObject:
     """Return the JSON fields for a swarm object's ID, version and timestamps.
 
     `convert` is applied to each timestamp.
@@ -69,7 +69,7 @@ def dashed_enum_name(state: IntEnum) -> str:
     return enum_name(state).replace("_", "-")
 
 
-def omit_empty(**fields: Any) -> Json:
+def omit_empty(**fields: Any) -> JsonObject:
     """Return the keyword arguments as a dictionary without empty values, like Go's `omitempty`.
 
     `Init=False` is kept, because Docker distinguishes it from an unset `Init`.
@@ -86,7 +86,7 @@ def labels_to_dict(labels: Labels) -> dict[str, str]:
     return dict(labels)
 
 
-def network_to_json(network: Network) -> Json:
+def network_to_json(network: Network) -> JsonObject:
     """Convert a network to API JSON. Its driver and addresses are empty until allocation."""
     spec, state, ipam = network.spec, network.state, network.addresses
     subnets = [_subnet_to_json(subnet) for subnet in network.subnets]
@@ -116,11 +116,11 @@ def network_to_json(network: Network) -> Json:
     }
 
 
-def _driver_options_to_json(pairs: Labels) -> Json | None:
+def _driver_options_to_json(pairs: Labels) -> JsonObject | None:
     return labels_to_dict(pairs) or None
 
 
-def _subnet_to_json(subnet: Subnet) -> Json:
+def _subnet_to_json(subnet: Subnet) -> JsonObject:
     return omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
 
 
@@ -131,7 +131,7 @@ def with_default_port(address: str) -> str:
 
 def node_to_json(
     node: Node, manager: ManagerStatus | None = None, convert: TimeConversion = int
-) -> Json:
+) -> JsonObject:
     """Convert a node to API JSON. `manager` is its Raft status, if the node is a manager."""
     spec = node.spec
     result = metadata_to_json(node.id, node.meta, convert)
@@ -156,7 +156,7 @@ def node_to_json(
 
 
 @lru_cache(maxsize=4096)
-def _node_description_to_json(description: NodeDescription) -> Json:
+def _node_description_to_json(description: NodeDescription) -> JsonObject:
     """Convert a node's description. The result is shared, so callers must not change it."""
     resources = description.resources
     return {
@@ -176,7 +176,7 @@ def _node_description_to_json(description: NodeDescription) -> Json:
     }
 
 
-def cluster_spec_to_json(spec: ClusterSpec) -> Json:
+def cluster_spec_to_json(spec: ClusterSpec) -> JsonObject:
     """Convert a swarm's cluster spec to API JSON."""
     return {
         "Name": spec.name,
@@ -204,7 +204,7 @@ def cluster_spec_to_json(spec: ClusterSpec) -> Json:
     }
 
 
-def tls_info_to_json(trust: TLSInfo) -> Json:
+def tls_info_to_json(trust: TLSInfo) -> JsonObject:
     """Convert a node's root CA certificate and certificate issuer to the API's `TLSInfo`."""
     subject, key = find_issuer(trust.trust, trust.issuer_key)
     return omit_empty(
@@ -214,7 +214,7 @@ def tls_info_to_json(trust: TLSInfo) -> Json:
     )
 
 
-def secret_or_config_to_json(item: SecretOrConfig) -> Json:
+def secret_or_config_to_json(item: SecretOrConfig) -> JsonObject:
     """Convert a secret or config to API JSON. The data is included only for configs."""
     spec = item.spec
     result = metadata_to_json(item.id, item.meta)
@@ -226,7 +226,7 @@ def secret_or_config_to_json(item: SecretOrConfig) -> Json:
     return result
 
 
-def generic_resource_to_json(resource: GenericResource) -> Json:
+def generic_resource_to_json(resource: GenericResource) -> JsonObject:
     """Convert a discrete or named generic resource to API JSON."""
     if resource.value:
         return {"NamedResourceSpec": {"Kind": resource.kind, "Value": resource.value}}
@@ -247,7 +247,7 @@ _STATES = {
 }
 
 
-def volume_to_json(volume: Volume) -> Json:
+def volume_to_json(volume: Volume) -> JsonObject:
     """Convert a cluster volume to API JSON. `Info` is omitted until the plugin has created it."""
     spec, driver = volume.spec, volume.spec.driver
     assert driver is not None, "expected the cluster volume to have a driver"
@@ -278,7 +278,7 @@ def volume_to_json(volume: Volume) -> Json:
     }
 
 
-def _volume_spec_to_json(spec: VolumeSpec) -> Json:
+def _volume_spec_to_json(spec: VolumeSpec) -> JsonObject:
     assert spec.access is not None, "expected the cluster volume to have an access mode"
     requirements = omit_empty(
         Requisite=_topologies_to_json(spec.required), Preferred=_topologies_to_json(spec.preferred)
@@ -295,14 +295,14 @@ def _volume_spec_to_json(spec: VolumeSpec) -> Json:
     }
 
 
-def _access_mode_to_json(access: AccessMode) -> Json:
+def _access_mode_to_json(access: AccessMode) -> JsonObject:
     kind = "MountVolume" if access.kind == "mount" else "BlockVolume"
     return {"Scope": enum_name(access.scope), "Sharing": SHARING[access.sharing], kind: {}}
 
 
-def _volume_info_to_json(id: str, accessible: Sequence[Topology]) -> Json:
+def _volume_info_to_json(id: str, accessible: Sequence[Topology]) -> JsonObject:
     return omit_empty(VolumeID=id, AccessibleTopology=_topologies_to_json(accessible))
 
 
-def _topologies_to_json(topologies: Sequence[Topology]) -> list[Json]:
+def _topologies_to_json(topologies: Sequence[Topology]) -> list[JsonObject]:
     return [{"Segments": labels_to_dict(topology)} for topology in topologies]

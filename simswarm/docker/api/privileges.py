@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import base64
 
-from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.object_json import omit_empty
 from simswarm.swarm.base.engine import ContainerOptions, Security, SELinuxContext
+from simswarm.swarm.base.json_types import JsonObject
 
 
-def read_security_options(privileges: Json) -> Security | None:
+def read_security_options(privileges: JsonObject) -> Security | None:
     """Convert the `Privileges` JSON of a container spec to security settings.
 
     The credential spec inside `Privileges` is not converted here.
@@ -30,12 +31,12 @@ def read_security_options(privileges: Json) -> Security | None:
     return None if security == Security() else security
 
 
-def privileges_to_json(options: ContainerOptions) -> Json:
+def privileges_to_json(options: ContainerOptions) -> JsonObject:
     """Convert a container's credential spec and security settings to JSON, if it has any."""
     credentials, security = options.credential_spec, options.security or Security()
     if credentials is None and options.security is None:
         return {}
-    result: Json = {"CredentialSpec": None, "SELinuxContext": None}
+    result: JsonObject = {"CredentialSpec": None, "SELinuxContext": None}
     if credentials is not None:
         sources = {"Config": "", "File": "", "Registry": ""}
         result["CredentialSpec"] = sources | {credentials.source.title(): credentials.location}

@@ -12,9 +12,10 @@ import base64
 import re
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.object_json import SERIAL, Json
+from simswarm.docker.api.object_json import SERIAL
 from simswarm.docker.api.service_specs import convert_service_spec, read_endpoint, read_resources
 from simswarm.docker.units import parse_rfc3339
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model import networks, objects, specs
@@ -36,12 +37,12 @@ def read_error(message: str) -> CallFailed:
     return CallFailed(re.sub("(?<=.)(?=[A-Z])", " ", rpc_match[1]).lower(), rpc_match[2])
 
 
-def _read_metadata(item: Json) -> objects.Meta:
+def _read_metadata(item: JsonObject) -> objects.Meta:
     times = parse_rfc3339(item["CreatedAt"]), parse_rfc3339(item["UpdatedAt"])
     return objects.Meta(item["Version"].get("Index", 0), *times)
 
 
-def _read_timestamp(item: Json, key: str) -> Instant | None:
+def _read_timestamp(item: JsonObject, key: str) -> Instant | None:
     """Parse the timestamp under `key`. Return None if it is missing or is Go's zero time."""
     return max(0, parse_rfc3339(item.get(key) or "")) or None
 
@@ -49,12 +50,12 @@ def _read_timestamp(item: Json, key: str) -> Instant | None:
 # ── services and tasks ───────────────────────────────────────────────────────────────────────
 
 
-def read_service_spec(body: Json) -> specs.ServiceSpec:
+def read_service_spec(body: JsonObject) -> specs.ServiceSpec:
     """Convert the JSON of a service spec to a `ServiceSpec`."""
     return convert_service_spec(decode(body, "swarm.ServiceSpec"))
 
 
-def read_service(item: Json) -> objects.Service:
+def read_service(item: JsonObject) -> objects.Service:
     """Convert the JSON of a service to a `Service`. Plugin services are not supported."""
     previous, update, job = map(item.get, ("PreviousSpec", "UpdateStatus", "JobStatus"))
     return objects.Service(
@@ -68,18 +69,18 @@ def read_service(item: Json) -> objects.Service:
     )
 
 
-def _read_update_status(status: Json) -> objects.UpdateStatus:
+def _read_update_status(status: JsonObject) -> objects.UpdateStatus:
     state = objects.UpdateState[(status.get("State") or "unknown").upper()]
     times = _read_timestamp(status, "StartedAt"), _read_timestamp(status, "CompletedAt")
     return objects.UpdateStatus(state, status.get("Message", ""), *times)
 
 
-def _read_job_status(job: Json) -> objects.JobStatus:
+def _read_job_status(job: JsonObject) -> objects.JobStatus:
     iteration = (job.get("JobIteration") or {}).get("Index", 0)
     return objects.JobStatus(iteration, _read_timestamp(job, "LastExecution") or 0)
 
 
-def _read_endpoint_state(endpoint: Json) -> objects.Endpoint | None:
+def _read_endpoint_state(endpoint: JsonObject) -> objects.Endpoint | None:
     spec = read_endpoint(endpoint.get("Spec") or None)
     allocated = read_endpoint({"Ports": endpoint.get("Ports") or ()})
     addresses = tuple(
@@ -90,7 +91,7 @@ def _read_endpoint_state(endpoint: Json) -> objects.Endpoint | None:
     return objects.Endpoint(spec, ports, addresses) if spec or ports or addresses else None
 
 
-def read_task(item: Json, service_name: str) -> objects.Task:
+def read_task(item: JsonObject, service_name: str) -> objects.Task:
     """Convert the Engine API JSON of a task to a `Task`.
 
     The result has no endpoint, because the API does not return it.
@@ -123,7 +124,7 @@ def read_task(item: Json, service_name: str) -> objects.Task:
     )
 
 
-def _read_task_status(status: Json) -> objects.TaskStatus:
+def _read_task_status(status: JsonObject) -> objects.TaskStatus:
     state, container = objects.TaskState[status["State"].upper()], None
     if details := status.get("ContainerStatus"):
         # The API reports exit code 0 even while the container is still running.
@@ -138,7 +139,7 @@ def _read_task_status(status: Json) -> objects.TaskStatus:
 # ── nodes and the cluster ────────────────────────────────────────────────────────────────────
 
 
-def read_node(item: Json) -> objects.Node:
+def read_node(item: JsonObject) -> objects.Node:
     """Convert the JSON of a node to a `Node`.
 
     A demoted node counts as a manager until it has left the Raft group.
@@ -161,7 +162,7 @@ def read_node(item: Json) -> objects.Node:
     )
 
 
-def _read_node_description(description: Json) -> objects.NodeDescription | None:
+def _read_node_description(description: JsonObject) -> objects.NodeDescription | None:
     if not description.get("Hostname"):
         return None
     engine, platform = description.get("Engine") or {}, description.get("Platform") or {}
@@ -176,7 +177,7 @@ def _read_node_description(description: Json) -> objects.NodeDescription | None:
     )
 
 
-def read_manager(item: Json, name: str) -> ManagerStatus | None:
+def read_manager(item: JsonObject, name: str) -> ManagerStatus | None:
     """Extract the Raft status from a node's JSON, or return None if the node is not a manager.
 
     The status does not include the Raft ID.
@@ -188,7 +189,7 @@ def read_manager(item: Json, name: str) -> ManagerStatus | None:
     return ManagerStatus(name, 0, status.get("Addr", ""), is_leader, is_reachable, item["ID"])
 
 
-def read_cluster(item: Json) -> objects.Cluster:
+def read_cluster(item: JsonObject) -> objects.Cluster:
     """Convert the response to `GET /swarm` to a `Cluster`."""
     spec_json, tokens = item["Spec"], item["JoinTokens"]
     spec = specs.ClusterSpec(
@@ -211,7 +212,7 @@ def read_cluster(item: Json) -> objects.Cluster:
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
-def read_network(item: Json) -> objects.Network:
+def read_network(item: JsonObject) -> objects.Network:
     """Convert the JSON of a swarm-scoped network to a `Network`.
 
     The API reports no version for networks, and merges the spec with the allocated state.
@@ -246,7 +247,7 @@ def read_network(item: Json) -> objects.Network:
     return objects.Network(item["Id"], spec, meta, state, plan)
 
 
-def read_secret_or_config(kind: SecretOrConfigKind, item: Json) -> objects.SecretOrConfig:
+def read_secret_or_config(kind: SecretOrConfigKind, item: JsonObject) -> objects.SecretOrConfig:
     """Convert the JSON of a secret or config. The API returns data only for configs."""
     spec_json = item["Spec"]
     driver, templating = (

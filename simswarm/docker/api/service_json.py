@@ -10,7 +10,6 @@ import json
 from collections.abc import Iterable
 
 from simswarm.docker.api.object_json import (
-    Json,
     TimeConversion,
     dashed_enum_name,
     enum_name,
@@ -24,6 +23,7 @@ from simswarm.docker.spec_fields import with_default_settings
 from simswarm.docker.units import format_api_timestamp
 from simswarm.docker.values import parse_size
 from simswarm.swarm.base.engine import HealthCheck
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -56,7 +56,7 @@ from simswarm.swarm.model.specs import (
 
 def service_to_json(
     service: Service, *, with_defaults: bool = False, tasks: Iterable[Task] | None = None
-) -> Json:
+) -> JsonObject:
     """Convert a service to API JSON.
 
     Args:
@@ -82,7 +82,7 @@ def service_to_json(
     return result
 
 
-def service_status_to_json(service: Service, tasks: Iterable[Task]) -> Json:
+def service_status_to_json(service: Service, tasks: Iterable[Task]) -> JsonObject:
     """Return a service's `ServiceStatus`: the numbers of running, desired and completed tasks.
 
     Source: swarmkit manager/controlapi/service.go (ListServiceStatuses).
@@ -109,9 +109,9 @@ def service_status_to_json(service: Service, tasks: Iterable[Task]) -> Json:
     return {"RunningTasks": running, "DesiredTasks": desired, "CompletedTasks": completed}
 
 
-def service_spec_to_json(spec: ServiceSpec) -> Json:
+def service_spec_to_json(spec: ServiceSpec) -> JsonObject:
     """Convert a service spec to API JSON."""
-    result: Json = {
+    result: JsonObject = {
         "Name": spec.name,
         "Labels": labels_to_dict(spec.labels),
         "TaskTemplate": {**task_spec_to_json(spec.task), "Runtime": spec.task.runtime.kind},
@@ -126,9 +126,9 @@ def service_spec_to_json(spec: ServiceSpec) -> Json:
     return result
 
 
-def task_spec_to_json(task: TaskSpec) -> Json:
+def task_spec_to_json(task: TaskSpec) -> JsonObject:
     """Convert a service's task template to API JSON."""
-    result: Json = {
+    result: JsonObject = {
         "ContainerSpec": _container_to_json(task.container),
         "Resources": {
             "Limits": {
@@ -153,7 +153,7 @@ def task_spec_to_json(task: TaskSpec) -> Json:
     return result
 
 
-def _service_mode_to_json(mode: ServiceMode) -> Json:
+def _service_mode_to_json(mode: ServiceMode) -> JsonObject:
     match mode:
         case Replicated(replicas=replicas):
             return {"Replicated": {"Replicas": replicas}}
@@ -165,9 +165,9 @@ def _service_mode_to_json(mode: ServiceMode) -> Json:
             return {"GlobalJob": {}}
 
 
-def _container_to_json(container: ContainerSpec) -> Json:
+def _container_to_json(container: ContainerSpec) -> JsonObject:
     options = container.options
-    result: Json = {"Image": container.image}
+    result: JsonObject = {"Image": container.image}
     result |= omit_empty(
         Labels=labels_to_dict(container.labels),
         Command=list(container.command),
@@ -218,7 +218,7 @@ def _container_to_json(container: ContainerSpec) -> Json:
     return result
 
 
-def mount_to_json(mount: Mount) -> Json:
+def mount_to_json(mount: Mount) -> JsonObject:
     """Convert a mount to API JSON. The option names are those of `values.parse_mount`."""
     options = dict(mount.options)
 
@@ -251,7 +251,7 @@ def mount_to_json(mount: Mount) -> Json:
     return result | omit_empty(VolumeOptions=volume, TmpfsOptions=tmpfs)
 
 
-def _file_reference_to_json(kind: str, reference: Reference) -> Json:
+def _file_reference_to_json(kind: str, reference: Reference) -> JsonObject:
     target = {
         "Name": reference.file,
         "UID": reference.uid,
@@ -261,7 +261,7 @@ def _file_reference_to_json(kind: str, reference: Reference) -> Json:
     return {"File": target, f"{kind}ID": reference.id, f"{kind}Name": reference.name}
 
 
-def health_check_to_json(check: HealthCheck) -> Json:
+def health_check_to_json(check: HealthCheck) -> JsonObject:
     """Convert a health check to API JSON."""
     return omit_empty(
         Test=list(check.test),
@@ -273,7 +273,7 @@ def health_check_to_json(check: HealthCheck) -> Json:
     )
 
 
-def _resources_to_json(amount: Resources) -> Json:
+def _resources_to_json(amount: Resources) -> JsonObject:
     return omit_empty(
         NanoCPUs=amount.nano_cpus,
         MemoryBytes=amount.memory_bytes,
@@ -281,7 +281,7 @@ def _resources_to_json(amount: Resources) -> Json:
     )
 
 
-def _restart_policy_to_json(policy: RestartPolicy) -> Json:
+def _restart_policy_to_json(policy: RestartPolicy) -> JsonObject:
     return {
         "Condition": dashed_enum_name(policy.condition),
         **({} if policy.delay is None else {"Delay": policy.delay}),
@@ -290,7 +290,7 @@ def _restart_policy_to_json(policy: RestartPolicy) -> Json:
     }
 
 
-def _placement_to_json(placement: Placement) -> Json:
+def _placement_to_json(placement: Placement) -> JsonObject:
     return omit_empty(
         Constraints=list(placement.constraints),
         Preferences=[
@@ -301,7 +301,7 @@ def _placement_to_json(placement: Placement) -> Json:
     )
 
 
-def _update_config_to_json(policy: UpdateConfig) -> Json:
+def _update_config_to_json(policy: UpdateConfig) -> JsonObject:
     ratio = policy.max_failure_ratio
     return {
         "Parallelism": policy.parallelism,
@@ -313,12 +313,12 @@ def _update_config_to_json(policy: UpdateConfig) -> Json:
     }
 
 
-def _endpoint_spec_to_json(endpoint: EndpointSpec) -> Json:
+def _endpoint_spec_to_json(endpoint: EndpointSpec) -> JsonObject:
     mode = "dnsrr" if endpoint.mode is EndpointMode.DNSRR else "vip"
     return {"Mode": mode, **omit_empty(Ports=[port_to_json(port) for port in endpoint.ports])}
 
 
-def _endpoint_to_json(service: Service) -> Json:
+def _endpoint_to_json(service: Service) -> JsonObject:
     """Convert the ports and addresses that were allocated for a service, if any."""
     endpoint = service.endpoint
     if endpoint is None:
@@ -330,7 +330,7 @@ def _endpoint_to_json(service: Service) -> Json:
     }
 
 
-def port_to_json(port: Port) -> Json:
+def port_to_json(port: Port) -> JsonObject:
     """Convert a published port to API JSON."""
     return {
         **omit_empty(Name=port.name),
@@ -341,7 +341,7 @@ def port_to_json(port: Port) -> Json:
     }
 
 
-def _update_status_to_json(status: UpdateStatus) -> Json:
+def _update_status_to_json(status: UpdateStatus) -> JsonObject:
     return {
         "State": enum_name(status.state),
         **(
@@ -358,7 +358,9 @@ def _update_status_to_json(status: UpdateStatus) -> Json:
     }
 
 
-def task_to_json(task: Task, spec: Json | None = None, convert: TimeConversion = int) -> Json:
+def task_to_json(
+    task: Task, spec: JsonObject | None = None, convert: TimeConversion = int
+) -> JsonObject:
     """Convert a task to API JSON.
 
     Args:
@@ -394,7 +396,7 @@ def task_to_json(task: Task, spec: Json | None = None, convert: TimeConversion =
     return result | attachments_to_json(task)
 
 
-def network_reference_to_json(reference: NetworkReference) -> Json:
+def network_reference_to_json(reference: NetworkReference) -> JsonObject:
     """Convert a network reference of a task spec to API JSON."""
     return {
         "Target": reference.target,
@@ -404,7 +406,7 @@ def network_reference_to_json(reference: NetworkReference) -> Json:
     }
 
 
-def virtual_ips_to_json(endpoint: Endpoint | None) -> Json:
+def virtual_ips_to_json(endpoint: Endpoint | None) -> JsonObject:
     """Return the `VirtualIPs` field of an endpoint, or `{}` if it has no virtual IPs."""
     addresses = () if endpoint is None else endpoint.virtual_ips
     return omit_empty(
@@ -414,7 +416,7 @@ def virtual_ips_to_json(endpoint: Endpoint | None) -> Json:
     )
 
 
-def attachments_to_json(task: Task) -> Json:
+def attachments_to_json(task: Task) -> JsonObject:
     """Return the `NetworksAttachments` field of a task, or `{}` if it has no networks."""
     return omit_empty(
         NetworksAttachments=[

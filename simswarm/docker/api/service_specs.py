@@ -15,12 +15,13 @@ from typing import Any, TypeVar
 
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, NotSimulatedError, to_api_error
-from simswarm.docker.api.object_json import Json, dashed_enum_name, omit_empty
+from simswarm.docker.api.object_json import dashed_enum_name, omit_empty
 from simswarm.docker.api.privileges import read_security_options
 from simswarm.docker.api.versions import SERVICE_SPEC, Api, drop_fields_not_in_version
 from simswarm.docker.errors import format_rpc_error
 from simswarm.docker.values import MAX_REPLICAS
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model import specs
 from simswarm.swarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
@@ -34,7 +35,7 @@ _MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe", CLUSTER)
 _PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 
 
-def convert_service_spec(body: Json) -> specs.ServiceSpec:
+def convert_service_spec(body: JsonObject) -> specs.ServiceSpec:
     """Convert the decoded JSON of a service spec to a `ServiceSpec`.
 
     The JSON must refer to networks by ID.
@@ -53,7 +54,7 @@ def convert_service_spec(body: Json) -> specs.ServiceSpec:
     )
 
 
-def with_defaults(body: Json) -> Json:
+def with_defaults(body: JsonObject) -> JsonObject:
     """Return the JSON of a service spec with defaults filled in, as for `?insertDefaults=true`."""
     body = deepcopy(body)
     task = body["TaskTemplate"]
@@ -67,7 +68,7 @@ def with_defaults(body: Json) -> Json:
     return dict(decode(body, "swarm.ServiceSpec"))
 
 
-def drop_unsupported_fields(body: Json, api: Api) -> Json:
+def drop_unsupported_fields(body: JsonObject, api: Api) -> JsonObject:
     """Return a decoded spec without the fields that the engine or the API version doesn't support.
 
     Raises:
@@ -91,7 +92,7 @@ def drop_unsupported_fields(body: Json, api: Api) -> Json:
 
 
 def read_enum_field(
-    body: Json, key: str, default: Member, error: str, *, any_case: bool = False
+    body: JsonObject, key: str, default: Member, error: str, *, any_case: bool = False
 ) -> Member:
     """Parse the enum field `key`. `error` is the format string for an unknown value."""
     members: dict[str, Member] = {
@@ -102,7 +103,7 @@ def read_enum_field(
     return members[_read_choice(body, key, list(members), error)]
 
 
-def _read_choice(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
+def _read_choice(body: JsonObject, key: str, known: Sequence[str], error: str = "") -> Any:
     """Normalize `body[key]` in place to one of the `known` values, and return it.
 
     The first known value is the default. An unknown value raises `ApiError` if `error` is given,
@@ -115,7 +116,7 @@ def _read_choice(body: Json, key: str, known: Sequence[str], error: str = "") ->
     return body[key]
 
 
-def _read_task_spec(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
+def _read_task_spec(task: JsonObject, deprecated_networks: Sequence[JsonObject]) -> specs.TaskSpec:
     runtime = task.setdefault("Runtime", "container")
     if runtime not in ("container", "plugin"):
         raise ApiError(400, "unsupported runtime")
@@ -150,7 +151,7 @@ def _read_task_spec(task: Json, deprecated_networks: Sequence[Json]) -> specs.Ta
     )
 
 
-def _read_container_spec(task: Json) -> specs.ContainerSpec:
+def _read_container_spec(task: JsonObject) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
     dns, resources = body.get("DNSConfig", {}), task.get("Resources", {})
     if "SwapBytes" in resources and "MemoryBytes" not in resources.get("Limits", {}):
@@ -205,12 +206,12 @@ def _read_container_spec(task: Json) -> specs.ContainerSpec:
     )
 
 
-def _read_isolation(container: Json) -> str:
+def _read_isolation(container: JsonObject) -> str:
     word = _read_choice(container, "Isolation", ("default", "process", "hyperv"))
     return "" if word == "default" else word
 
 
-def _read_credential_spec(container: Json) -> CredentialSpec | None:
+def _read_credential_spec(container: JsonObject) -> CredentialSpec | None:
     credentials = container.get("Privileges", {}).get("CredentialSpec")
     if credentials is None:
         return None
@@ -224,7 +225,7 @@ def _read_credential_spec(container: Json) -> CredentialSpec | None:
     return CredentialSpec(source.lower(), location, names.get(location, ""))
 
 
-def _find_credential_source(credentials: Json) -> str:
+def _find_credential_source(credentials: JsonObject) -> str:
     """Return the key of a credential spec's only source, or raise `ApiError`."""
     match [f'"{source.lower()}"' for source in omit_empty(**credentials)]:
         case [_]:
@@ -238,14 +239,14 @@ def _find_credential_source(credentials: Json) -> str:
     raise ApiError(400, f"invalid CredentialSpec: {reason}")
 
 
-def _read_health_check(body: Json | None) -> HealthCheck | None:
+def _read_health_check(body: JsonObject | None) -> HealthCheck | None:
     if body is None:
         return None
     keys = ("Interval", "Timeout", "Retries", "StartPeriod", "StartInterval")
     return HealthCheck(tuple(body.get("Test", ())), *(body.get(key, 0) for key in keys))
 
 
-def _read_mount(body: Json) -> specs.Mount:
+def _read_mount(body: JsonObject) -> specs.Mount:
     kind = _read_choice(body, "Type", _MOUNT_KINDS, 'invalid MountType: "{}"')
     if body.get("BindOptions") == {}:
         del body["BindOptions"]
@@ -273,13 +274,13 @@ def _read_mount(body: Json) -> specs.Mount:
     return specs.Mount(kind, source, target, "ReadOnly" in body, options=labels(options))
 
 
-def _read_file_reference(kind: str, body: Json) -> Reference:
+def _read_file_reference(kind: str, body: JsonObject) -> Reference:
     file = body.get("File")
     target = (file["Name"], file["UID"], file["GID"], file["Mode"]) if file else ()
     return Reference(body[f"{kind}ID"], body[f"{kind}Name"], *target)
 
 
-def read_resources(body: Json) -> specs.Resources:
+def read_resources(body: JsonObject) -> specs.Resources:
     """Convert the JSON of resource limits or reservations to `Resources`."""
     generic = tuple(
         specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
@@ -291,7 +292,7 @@ def read_resources(body: Json) -> specs.Resources:
     return specs.Resources(body.get("NanoCPUs", 0), body.get("MemoryBytes", 0), generic)
 
 
-def _read_restart_policy(body: Json | None) -> specs.RestartPolicy | None:
+def _read_restart_policy(body: JsonObject | None) -> specs.RestartPolicy | None:
     if body is None:
         return None
     error = 'invalid RestartCondition: "{}"'
@@ -301,7 +302,7 @@ def _read_restart_policy(body: Json | None) -> specs.RestartPolicy | None:
     )
 
 
-def _read_update_config(body: Json | None) -> specs.UpdateConfig | None:
+def _read_update_config(body: JsonObject | None) -> specs.UpdateConfig | None:
     if body is None:
         return None
     error = "unrecognized update failure action {}"
@@ -317,7 +318,7 @@ def _read_update_config(body: Json | None) -> specs.UpdateConfig | None:
     )
 
 
-def read_endpoint(body: Json | None) -> specs.EndpointSpec | None:
+def read_endpoint(body: JsonObject | None) -> specs.EndpointSpec | None:
     """Convert the JSON of a service's published ports and endpoint mode to an `EndpointSpec`."""
     if body is None:
         return None
@@ -335,7 +336,7 @@ def read_endpoint(body: Json | None) -> specs.EndpointSpec | None:
     return specs.EndpointSpec(mode, ports)
 
 
-def _read_service_mode(body: Json) -> specs.ServiceMode:
+def _read_service_mode(body: JsonObject) -> specs.ServiceMode:
     if len(body) > 1:
         raise ApiError(400, "must specify only one service mode")
     if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):

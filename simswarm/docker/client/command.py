@@ -21,7 +21,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from simswarm.docker.addresses import NodeAddresses
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.script import Conversation, Script, conversation
@@ -29,6 +28,7 @@ from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import FlagSet, ParsedArguments, UsageError
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network
 
@@ -103,7 +103,7 @@ class CommandContext(Protocol):
         """
         ...
 
-    def list_local_volumes(self) -> Sequence[Json]:
+    def list_local_volumes(self) -> Sequence[JsonObject]:
         """Return the volumes of the node that the CLI is connected to, as Engine API JSON."""
         ...
 

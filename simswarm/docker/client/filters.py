@@ -9,14 +9,14 @@ Source: moby daemon/cluster/filters.go, and recordings of a real swarm.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from simswarm.docker.errors import FROM_DAEMON, Refusal
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.model.objects import STATE_NAMES
 
-Json: TypeAlias = Mapping[str, Any]
 Filters: TypeAlias = tuple[tuple[str, str], ...]
-FilterPredicate: TypeAlias = Callable[[Json, str], bool]
+FilterPredicate: TypeAlias = Callable[[JsonMapping, str], bool]
 
 
 class BadFilter(Refusal):
@@ -27,11 +27,11 @@ class BadFilter(Refusal):
 
 
 def _make_choice_filter(
-    key: str, known: Sequence[str], read: Callable[[Json], str]
+    key: str, known: Sequence[str], read: Callable[[JsonMapping], str]
 ) -> FilterPredicate:
     """Make a case-insensitive filter that raises `BadFilter` for a value that is not in `known`."""
 
-    def test(item: Json, value: str) -> bool:
+    def test(item: JsonMapping, value: str) -> bool:
         if value.lower() not in known:
             raise BadFilter(f"Invalid {key} filter: '{value}'")
         return read(item) == value.lower()
@@ -54,39 +54,39 @@ def _has_swarm_label(labels: Mapping[str, str], value: str) -> bool:
     return has_label(labels, value if wanted else key)
 
 
-def _matches_id(item: Json, value: str) -> bool:
+def _matches_id(item: JsonMapping, value: str) -> bool:
     return str(item["ID"]).startswith(value)
 
 
-def _matches_name(item: Json, value: str) -> bool:
+def _matches_name(item: JsonMapping, value: str) -> bool:
     return str(item["Spec"]["Name"]).startswith(value)
 
 
-def _matches_name_ignoring_case(item: Json, value: str) -> bool:
+def _matches_name_ignoring_case(item: JsonMapping, value: str) -> bool:
     return str(item["Spec"]["Name"]).lower().startswith(value.lower())
 
 
-def _matches_label(item: Json, value: str) -> bool:
+def _matches_label(item: JsonMapping, value: str) -> bool:
     return _has_swarm_label(item["Spec"]["Labels"], value)
 
 
-def _matches_mode(item: Json, value: str) -> bool:
+def _matches_mode(item: JsonMapping, value: str) -> bool:
     words = {"Replicated": "replicated", "Global": "global"}
     jobs = {"ReplicatedJob": "replicated-job", "GlobalJob": "global-job"}
     return {**words, **jobs}[next(iter(item["Spec"]["Mode"]))] == value
 
 
-def _matches_hostname(item: Json, value: str) -> bool:
+def _matches_hostname(item: JsonMapping, value: str) -> bool:
     return str(item["Description"].get("Hostname", "")).startswith(value)
 
 
-def _matches_type(item: Json, value: str) -> bool:
+def _matches_type(item: JsonMapping, value: str) -> bool:
     if value not in ("custom", "builtin"):
         raise BadFilter(f"invalid filter: 'type'='{value}'")
     return value == "custom"
 
 
-def _matches_dangling(item: Json, value: str) -> bool:
+def _matches_dangling(item: JsonMapping, value: str) -> bool:
     """Apply the `dangling` filter, for which every swarm network counts as unused."""
     if value not in ("1", "0", "true", "false"):
         known = 'must be "true" (or "1"), or "false" (or "0")'
@@ -94,7 +94,7 @@ def _matches_dangling(item: Json, value: str) -> bool:
     return value in ("1", "true")
 
 
-def _matches_network_name(item: Json, value: str) -> bool:
+def _matches_network_name(item: JsonMapping, value: str) -> bool:
     """Return True if `value` is the full name of a swarm network.
 
     The ingress network is also a local network, so any substring of its name matches.
@@ -102,7 +102,7 @@ def _matches_network_name(item: Json, value: str) -> bool:
     return bool(value == item["Name"] or (item["Ingress"] and value in item["Name"]))
 
 
-def _matches_service(item: Json, value: str) -> bool:
+def _matches_service(item: JsonMapping, value: str) -> bool:
     return value in (item["ServiceID"], str(item["Name"]).partition(".")[0])
 
 
@@ -153,8 +153,8 @@ _ALL_OF = ("label", "label!", "node.label")
 
 
 def apply_filters(
-    items: Sequence[Json], filters: Filters, predicates: Mapping[str, FilterPredicate]
-) -> list[Json]:
+    items: Sequence[JsonMapping], filters: Filters, predicates: Mapping[str, FilterPredicate]
+) -> list[JsonMapping]:
     """Return the items that pass all filters.
 
     Raises:

@@ -13,8 +13,9 @@ import hashlib
 from collections.abc import Iterable
 from typing import TypeAlias
 
-from simswarm.docker.api.object_json import Json, labels_to_dict, network_to_json
+from simswarm.docker.api.object_json import labels_to_dict, network_to_json
 from simswarm.docker.errors import FROM_DAEMON, Refusal
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.networks import (
     NODE_LOCAL_DRIVERS,
@@ -81,7 +82,7 @@ def refuse_local_networks(names: Iterable[str], local: LocalNetworks) -> None:
             raise Refusal(f"{FROM_DAEMON}{reason}: network none not found")
 
 
-def local_network_to_json(network: Network) -> Json:
+def local_network_to_json(network: Network) -> JsonObject:
     """Convert a node-local network to Engine API JSON."""
     result, plan = network_to_json(network), network.addresses or IpamConfig()
     return result | {

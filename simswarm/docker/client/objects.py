@@ -6,8 +6,7 @@ Source: docker/cli cli/command/inspect/inspector.go, cli/command/formatter.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
@@ -23,10 +22,9 @@ from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.errors import NameNotResolved, Refusal, format_template_error
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments, UsageError
 from simswarm.swarm.base.gotemplate import BadTemplate, parse_template, render, to_json
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.versions import OLDEST, version
-
-Json = Mapping[str, Any]
 
 
 def build_list_syntax(
@@ -87,8 +85,8 @@ def format_inspect(
     kind: str,
     parsed: ParsedArguments,
     client: ClientChoice,
-    find: Callable[[str], Json],
-    describe: Callable[[Json], str] | None = None,
+    find: Callable[[str], JsonMapping],
+    describe: Callable[[JsonMapping], str] | None = None,
 ) -> str:
     """Look up the objects named on the command line, and format them as `docker inspect` does.
 
@@ -140,7 +138,7 @@ _JSON_FALLBACK_KINDS = ("secret", "config", "network")
 """The object types for which a failed `--format` template is retried on the raw JSON."""
 
 
-def render_object(template: str, kind: str, item: Json, client: ClientChoice) -> str:
+def render_object(template: str, kind: str, item: JsonMapping, client: ClientChoice) -> str:
     """Render a `--format` template for the JSON of an object, whose kind is in `GO_TYPES`."""
     major = (version(client.name) or OLDEST)[0]
     try:

@@ -62,7 +62,7 @@ class Done(Value, frozen=True):
     """The reason of the first `NoEffect` that the command yielded."""
 
 
-Step: TypeAlias = Request | LocalRequest | Done | None
+ScriptStep: TypeAlias = Request | LocalRequest | Done | None
 
 
 class Conversation:
@@ -78,14 +78,14 @@ class Conversation:
         self._warnings: list[StderrWarning] = []
         self._no_effect = ""
 
-    def start(self) -> Step:
+    def start(self) -> ScriptStep:
         """Run the command up to its first API request, and return that request.
 
         If the command finishes without a request, return `Done`.
         """
         return self._resume_script(None)
 
-    def on_result(self, result: Result) -> Step:
+    def on_result(self, result: Result) -> ScriptStep:
         """Pass a result to the script, and return its next request or `Done`.
 
         Return None if the script waits for another result of the last request.
@@ -96,7 +96,7 @@ class Conversation:
         """Return the underlying script, so that another script can `yield from` it."""
         return self._script
 
-    def _resume_script(self, result: Result | None) -> Step:
+    def _resume_script(self, result: Result | None) -> ScriptStep:
         try:
             step = self._script.send(result)  # type: ignore[arg-type]  # None starts it
             while isinstance(step, StderrWarning | NoEffect):

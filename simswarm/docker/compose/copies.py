@@ -18,10 +18,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.responses import read_service_spec
 from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.compose.model import ServiceConfig, StackRefusal
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.secrets_configs import Reference
 from simswarm.swarm.model.specs import ServiceSpec
@@ -56,7 +56,7 @@ def apply_spec_patch(spec: ServiceSpec, service: ServiceConfig) -> ServiceSpec:
     return replace(result, name=spec.name, task=replace(result.task, container=container))
 
 
-def compute_spec_patch(spec: ServiceSpec, target: ServiceSpec) -> Json:
+def compute_spec_patch(spec: ServiceSpec, target: ServiceSpec) -> JsonObject:
     """Return the `x-spec` patch that turns `spec` into `target`; empty if they are equal."""
     return _compute_merge_patch(service_spec_to_json(spec), service_spec_to_json(target))
 
@@ -81,8 +81,8 @@ def _apply_merge_patch(old: Any, patch: Any) -> Any:
     return {key: value for key, value in merged.items() if value is not None}
 
 
-def _compute_merge_patch(old: Json, new: Json) -> Json:
-    patch: Json = {key: None for key in old if key not in new}
+def _compute_merge_patch(old: JsonObject, new: JsonObject) -> JsonObject:
+    patch: JsonObject = {key: None for key in old if key not in new}
     for key, value in new.items():
         if key not in old or old[key] != value:
             are_mappings = isinstance(value, dict) and isinstance(old.get(key), dict)

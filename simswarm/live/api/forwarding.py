@@ -12,9 +12,9 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.hosts.host import Host
+from simswarm.swarm.base.json_types import JsonObject
 
 CHUNK_BYTES = 64 * 1024
 _OWN_HEADERS = (b"connection", b"content-length", b"transfer-encoding", b"expect")
@@ -94,7 +94,7 @@ def _build_unavailable_response(host: Host) -> bytes:
     return f"{head}\r\n\r\n".encode() + msgspec.json.encode({"message": _format_host_down(host)})
 
 
-async def fetch_engine_info(host: Host) -> Json:
+async def fetch_engine_info(host: Host) -> JsonObject:
     """Return the response of a host's dockerd to `/info`.
 
     Raises:

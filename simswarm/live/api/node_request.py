@@ -11,7 +11,7 @@ from typing import cast
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, network_to_json
+from simswarm.docker.api.object_json import network_to_json
 from simswarm.docker.client.filters import NETWORKS, apply_filters
 from simswarm.live.hosts.fleet import Fleet
 from simswarm.runner.events.client import RESPONSE_TIMEOUT
@@ -19,6 +19,7 @@ from simswarm.serve.endpoints import logs, nodes, secrets, services
 from simswarm.serve.endpoints.network_views import swarm_networks
 from simswarm.serve.endpoints.networks import parse_network_spec
 from simswarm.serve.request import SwarmRequest, SwarmRoutes, json_response, resolve
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.networks import OVERLAY
@@ -72,7 +73,7 @@ class NodeRequest(SwarmRequest):
         yield None
 
 
-async def swarm_info(request: SwarmRequest) -> Json:
+async def swarm_info(request: SwarmRequest) -> JsonObject:
     """Return the `Swarm` section of the `/info` response."""
     info = await request.ask(control.GetInfo(), control.Info)
     return {
@@ -93,7 +94,7 @@ async def _list_networks(request: SwarmRequest) -> object:
     return apply_filters(shown, request.filters(NETWORKS), NETWORKS)
 
 
-async def _inspect_network(request: SwarmRequest) -> Json:
+async def _inspect_network(request: SwarmRequest) -> JsonObject:
     network = resolve("network", request.ref, await _fetch_networks(request))
     return network_to_json(network) | {"Created": request.timestamp(network.meta.created_at)}
 

@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import Literal
 
 from simswarm.live.compare.networks import Networks
-from simswarm.live.compare.steps import Step
+from simswarm.live.compare.steps import ScenarioStep
 
 ENDED = frozenset({"complete", "shutdown", "failed", "rejected", "remove", "orphaned"})
 STOPPING = frozenset({"shutdown", "remove"})
@@ -129,7 +129,7 @@ class History:
     """All events of a run, in order of time."""
 
     name: str
-    steps: tuple[Step, ...]
+    steps: tuple[ScenarioStep, ...]
     tasks: tuple[TaskHistory, ...]
     nodes: tuple[NodeChange, ...]
     updates: tuple[UpdateChange, ...]

@@ -23,7 +23,7 @@ from simswarm.live.compare.facts import Facts, Kind, Name
 from simswarm.live.compare.history import History, TaskHistory
 from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import Phase
-from simswarm.live.compare.steps import FAULT_VERBS, Step
+from simswarm.live.compare.steps import FAULT_VERBS, ScenarioStep
 from simswarm.live.compare.tolerances import TIME_PRECISION
 from simswarm.report.knowledge import Periods
 
@@ -192,7 +192,7 @@ def _list_faults(
             yield _build_fault_cause(step)
 
 
-def _build_fault_cause(step: Step) -> _DnsChangeCause:
+def _build_fault_cause(step: ScenarioStep) -> _DnsChangeCause:
     # The boot time of an engine depends on its machine.
     return _DnsChangeCause(step.t, f"'{step.verb}'", "work" if step.verb == "boot" else "timer")
 

@@ -14,7 +14,7 @@ from functools import reduce
 from itertools import pairwise
 
 from simswarm.live.compare.history import History
-from simswarm.live.compare.steps import Step
+from simswarm.live.compare.steps import ScenarioStep
 from simswarm.swarm.base.errors import ScenarioError
 
 PAUSE = 1.0
@@ -112,14 +112,14 @@ def split_into_phases(shared_steps: SharedSteps, history: History) -> tuple[Hist
     return replace(history, steps=tuple(steps)), [Phase(*part) for part in parts]
 
 
-def _build_step_key(history: History, step: Step) -> Key:
+def _build_step_key(history: History, step: ScenarioStep) -> Key:
     if not step.on_node:
         return step.verb, step.subject
     role = history.role(step.subject, step.t) if step.subject else "swarm"
     return step.verb, f"a {role}"
 
 
-def _find_steps_by_keys(history: History, wanted: Sequence[Key]) -> list[Step]:
+def _find_steps_by_keys(history: History, wanted: Sequence[Key]) -> list[ScenarioStep]:
     """Return the run's commands and faults that have the `wanted` keys, in order."""
     own = iter(zip(build_step_keys(history), history.steps, strict=True))
     return [next(step for have, step in own if have == key) for key in wanted]

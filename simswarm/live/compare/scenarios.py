@@ -12,12 +12,12 @@ from typing import NamedTuple
 from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
-from simswarm.runner.results.result import Json
 from simswarm.runner.state.targets import is_random
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.swarm.base.json_types import JsonObject
 
 _IGNORED_KEYS = (
     *("name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file"),
@@ -87,7 +87,7 @@ def _resolve_random_targets(event: Event, executed: Event) -> Event:
     return event.model_copy(update={event.verb: event.action.model_copy(update=drawn)})
 
 
-def _dump_comparable_settings(scenario: Scenario, images: Collection[str]) -> Json:
+def _dump_comparable_settings(scenario: Scenario, images: Collection[str]) -> JsonObject:
     """Return the settings to compare, with an entry for each of `images`."""
     behaviours = {name: scenario.image(name) for name in images}
     data = scenario.model_copy(update={"images": behaviours}).model_dump(exclude_none=True)

@@ -10,13 +10,13 @@ from simswarm.live.compare.tolerances import TIME_PRECISION
 from simswarm.live.compare.traced import read_trace
 from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import Bundle
-from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import require_supported_scenario
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 
@@ -45,7 +45,7 @@ def read_bundle_history(bundle: Bundle) -> History:
     )
 
 
-def get_run_kind(result: Json) -> Source:
+def get_run_kind(result: JsonObject) -> Source:
     """Return the kind of run that produced a result: simulated, live or docker."""
     if "live" not in result:
         return "simulated"
@@ -53,7 +53,7 @@ def get_run_kind(result: Json) -> Source:
 
 
 def adapt_scenario_to_real_run(
-    scenario: Scenario, result: Json, histories: Iterable[History]
+    scenario: Scenario, result: JsonObject, histories: Iterable[History]
 ) -> Scenario:
     """Return a copy of a scenario with its settings adjusted to match a real run.
 

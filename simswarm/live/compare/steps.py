@@ -1,4 +1,4 @@
-"""Normalize docker commands and faults into `Step` records that can be compared across runs.
+"""Normalize docker commands and faults into steps that can be compared across runs.
 
 A step has a verb and a subject: the name of a service or node. Options are left out; if they
 differ, the effects show it. Changes of labels are not steps: they have no effect by themselves, and
@@ -15,13 +15,13 @@ FAULT_VERBS = ("crash", "boot", "cut off", "reconnect", "freeze", "resume", "joi
 NODE_VERBS = {"promote": "promote", "demote": "demote", "rm": "remove node"}
 SERVICE_VERBS = {"update": "update", "rollback": "roll back", "rm": "remove"}
 END_CONTAINER = "end a container"
-"""The `Step.verb` value for a container that is terminated from outside the swarm."""
+"""The `ScenarioStep.verb` value for a container that is terminated from outside the swarm."""
 MAX_RESPONSE_DELAY = 0.25
 """Upper bound in seconds from a command's effect to its response (0.21 s in 102 samples)."""
 
 
 @dataclass(frozen=True)
-class Step:
+class ScenarioStep:
     """A command or fault."""
 
     t: float
@@ -40,8 +40,10 @@ class Step:
         return max(self.t, self.t + self.took - MAX_RESPONSE_DELAY)
 
 
-def parse_command_steps(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:
-    """Parse a docker command into `Step` records; read-only and label commands produce none."""
+def parse_command_steps(
+    t: float, line: str, host: str = "", took: float = 0.0
+) -> list[ScenarioStep]:
+    """Parse a docker command into steps; read-only and label commands produce none."""
     try:
         words = shlex.split(line)
     except ValueError:
@@ -56,18 +58,18 @@ def parse_command_steps(t: float, line: str, host: str = "", took: float = 0.0) 
     match kind:
         case "service":
             return [
-                Step(t, action, name, text, False, took)
+                ScenarioStep(t, action, name, text, False, took)
                 for action, name in _parse_service_command(verb, rest)
             ]
         case "node":
             return [
-                Step(t, action, name, text, True, took)
+                ScenarioStep(t, action, name, text, True, took)
                 for action, name in _parse_node_command(verb, rest)
             ]
         case "swarm" if verb in ("leave", "join", "init"):
-            return [Step(t, verb, host, text, True, took)]
+            return [ScenarioStep(t, verb, host, text, True, took)]
         case "swarm" if verb in ("update", "ca"):
-            return [Step(t, f"{verb} the swarm", "", text, False, took)]
+            return [ScenarioStep(t, f"{verb} the swarm", "", text, False, took)]
     return []
 
 

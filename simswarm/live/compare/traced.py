@@ -16,7 +16,7 @@ from simswarm.live.compare.history import (
 from simswarm.live.compare.networks import BY_LABEL, extract_network_observations
 from simswarm.live.compare.steps import (
     END_CONTAINER,
-    Step,
+    ScenarioStep,
     parse_command_steps,
     parse_label_changes,
 )
@@ -103,7 +103,7 @@ def read_trace(
     )
 
 
-def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
+def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[ScenarioStep]:
     """Return the commands and faults in a trace.
 
     A retried command gets the timestamp of its first attempt, as it does in recordings.
@@ -124,22 +124,22 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[Step]:
         elif kind == "service.spec" and record.get("action") == "create":
             # created by a command, or by the scenario's own stack
             name = record.get("service")
-            yield Step(t, "create", name, f"service create {name}")
+            yield ScenarioStep(t, "create", name, f"service create {name}")
         elif kind == "event" and record.get("action") == "container" and record.get("targets"):
-            yield Step(t, END_CONTAINER, record.get("service"), record.get("text"))
+            yield ScenarioStep(t, END_CONTAINER, record.get("service"), record.get("text"))
         elif kind in FAULTS:
             for node in record.get("targets"):
-                yield Step(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
+                yield ScenarioStep(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
         elif kind == "network.partition":
             # all nodes outside the largest part are cut off
             parts = sorted((group.split(",") for group in record.get("groups")), key=len)
             groups[record.get("fault")] = [node for part in parts[:-1] for node in part]
             for node in groups[record.get("fault")]:
-                yield Step(t, "cut off", node, f"cut off {node}", on_node=True)
+                yield ScenarioStep(t, "cut off", node, f"cut off {node}", on_node=True)
         elif kind == "network.heal":
             ended = [record.get("fault")] if record.get("fault") is not None else list(groups)
             for node in [node for fault in ended for node in groups.pop(fault, [])]:
-                yield Step(t, "reconnect", node, f"reconnect {node}", on_node=True)
+                yield ScenarioStep(t, "reconnect", node, f"reconnect {node}", on_node=True)
 
 
 def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHistory]:

@@ -17,9 +17,9 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from simswarm.docker.api import responses
-from simswarm.docker.api.object_json import Json
 from simswarm.live.docker_swarm.translation import Directory
 from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
@@ -48,12 +48,12 @@ TRANSACTION: Duration = MILLISECOND
 class Snapshot(NamedTuple):
     """The leader's Engine API responses, in the order in which they were read."""
 
-    tasks: list[Json]
-    services: list[Json]
-    nodes: list[Json]
-    networks: list[Json] | None = None
+    tasks: list[JsonObject]
+    services: list[JsonObject]
+    nodes: list[JsonObject]
+    networks: list[JsonObject] | None = None
     """The networks; None, like `cluster`, if this poll didn't read them."""
-    cluster: Json | None = None
+    cluster: JsonObject | None = None
 
     @property
     def version(self) -> int:
@@ -120,7 +120,7 @@ class History:
         )
         return [commit for commit in commits if commit.changes or commit.records]
 
-    def _is_known(self, item: Json) -> bool:
+    def _is_known(self, item: JsonObject) -> bool:
         known = self._objects.get(item["ID"])
         return known is not None and known.meta.version == _get_object_version(item)
 
@@ -182,7 +182,7 @@ class History:
         records, self._records = tuple(self._records), []
         return Commit(at, self.index, tuple(changes), records)
 
-    def _update_raft_members(self, nodes: Sequence[Json]) -> None:
+    def _update_raft_members(self, nodes: Sequence[JsonObject]) -> None:
         found = (self.get(Node, item["ID"]) for item in nodes if item.get("ManagerStatus"))
         members = {node.id: node for node in found if node is not None}
         for id in [id for id in self._members if id not in members]:
@@ -194,7 +194,7 @@ class History:
                 self.observe("raft.member", subject=name, raft_id=number, action="add")
 
 
-def _get_object_version(item: Json) -> int:
+def _get_object_version(item: JsonObject) -> int:
     return int(item["Version"].get("Index", 0))
 
 

@@ -21,7 +21,6 @@ from simswarm.docker.api import responses
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import (
     SWARM_PORT,
-    Json,
     cluster_spec_to_json,
     enum_name,
     omit_empty,
@@ -35,6 +34,7 @@ from simswarm.runner.events.client import OUT_OF_SEQUENCE
 from simswarm.swarm.agent.container import build_container_mounts
 from simswarm.swarm.base.engine import LogLine
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
@@ -72,7 +72,7 @@ class Directory:
     allow_privileges: bool = False
     """True if the user lets services have privileges on these machines."""
 
-    def read_node(self, item: Json) -> objects.Node:
+    def read_node(self, item: JsonObject) -> objects.Node:
         """Convert a node from the Engine API, replacing its hostname with its scenario name."""
         node = responses.read_node(item)
         if node.description is None or node.hostname not in self.names:
@@ -163,7 +163,7 @@ class Translator:
                 return await self._remove_object(kind, id)
         return await self._change_swarm(request)
 
-    def _encode_service(self, spec: ServiceSpec) -> Json:
+    def _encode_service(self, spec: ServiceSpec) -> JsonObject:
         """Check that a service's privileges are allowed, and encode its spec as a request body.
 
         The check before a run sees an update without the service that the update is applied to.
@@ -320,7 +320,7 @@ def _filter_objects(
     )
 
 
-def encode_network_request(spec: NetworkSpec) -> Json:
+def encode_network_request(spec: NetworkSpec) -> JsonObject:
     """Return the request that creates a network. An overlay gets at most the MTU of the LAN."""
     options = {} if spec.driver is None else dict(spec.driver.options)
     if spec.driver_name == OVERLAY and not spec.config_from:
@@ -344,12 +344,12 @@ def encode_network_request(spec: NetworkSpec) -> Json:
     )
 
 
-def _encode_node_spec(spec: NodeSpec) -> Json:
+def _encode_node_spec(spec: NodeSpec) -> JsonObject:
     words = {"Role": enum_name(spec.role), "Availability": enum_name(spec.availability)}
     return {"Name": spec.name, "Labels": dict(spec.labels), **words}
 
 
-def _encode_swarm_init(spec: ClusterSpec) -> Json:
+def _encode_swarm_init(spec: ClusterSpec) -> JsonObject:
     return {
         "Spec": cluster_spec_to_json(spec),
         "AutoLockManagers": spec.autolock,
@@ -358,7 +358,7 @@ def _encode_swarm_init(spec: ClusterSpec) -> Json:
     }
 
 
-def _encode_secret_or_config(spec: SecretOrConfigSpec) -> Json:
+def _encode_secret_or_config(spec: SecretOrConfigSpec) -> JsonObject:
     return {"Name": spec.name, "Labels": dict(spec.labels)} | omit_empty(
         Data=base64.b64encode(spec.data).decode(),
         Driver=omit_empty(Name=spec.driver),

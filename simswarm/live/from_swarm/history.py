@@ -15,8 +15,8 @@ from collections.abc import Mapping, Sequence
 from statistics import median_low
 from typing import NamedTuple
 
-from simswarm.docker.api.object_json import Json
 from simswarm.scenario.masking import SecretMasker
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.words import plural
@@ -45,7 +45,7 @@ _ENDED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
 class Measurement(NamedTuple):
     """The timing and failure behavior of a service, as measured from its task history."""
 
-    keys: Json
+    keys: JsonObject
     """The settings to write for this service in the scenario's `copy.services` section."""
     comment: str
     failure: str = ""

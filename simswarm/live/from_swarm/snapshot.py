@@ -6,21 +6,21 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from simswarm.docker.api.object_json import Json
 from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.worlds.live.docker import connect, get_docker_environment
 
 
 class Snapshot(NamedTuple):
     """The objects of a swarm, as returned by a manager's Engine API."""
 
-    swarm: Json
-    nodes: list[Json]
-    services: list[Json]
-    networks: list[Json]
-    secrets: list[Json]
-    configs: list[Json]
-    tasks: Sequence[Json] = ()
+    swarm: JsonObject
+    nodes: list[JsonObject]
+    services: list[JsonObject]
+    networks: list[JsonObject]
+    secrets: list[JsonObject]
+    configs: list[JsonObject]
+    tasks: Sequence[JsonObject] = ()
     """All tasks, including the terminated tasks that the swarm still retains."""
     now: str = ""
     """The manager's current time, in RFC 3339 format."""
@@ -48,10 +48,10 @@ def read_swarm(context: str | None) -> Snapshot:
     return Snapshot(swarm, nodes, services, *lists, tasks, now)
 
 
-def _fetch_predefined_networks(client: Any) -> Json:
+def _fetch_predefined_networks(client: Any) -> JsonObject:
     found = (client.inspect_network(name, scope="swarm") for name in ("host", "bridge"))
     return {network["Id"]: network for network in found}
 
 
-def _get_network_attachments(spec: Json) -> list[Json]:
+def _get_network_attachments(spec: JsonObject) -> list[JsonObject]:
     return list(spec["TaskTemplate"].get("Networks") or spec.get("Networks") or ())

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from ipaddress import ip_network
 from typing import Any
 
-from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.object_json import omit_empty
 from simswarm.docker.api.responses import read_service_spec
 from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.compose.client import NEWEST_CLIENT
@@ -25,6 +25,7 @@ from simswarm.live.from_swarm.snapshot import Snapshot
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, redact_config_content
 from simswarm.scenario.redaction import redact
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import ADDRESS_POOL
@@ -88,7 +89,7 @@ class StackFile:
         """The swarm-scoped networks except ingress, by id."""
         self.files: dict[str, bytes] = {}
         """The contents of secrets and configs, by relative path."""
-        self._declared: dict[str, Json] = {
+        self._declared: dict[str, JsonObject] = {
             "networks": {
                 item["Name"]: _convert_network(item, snapshot.swarm)
                 for item in self.networks.values()
@@ -124,13 +125,13 @@ class StackFile:
         stack = {COPY_KEY: True, "services": services, **omit_empty(**sections)}
         return _HEAD + _quote_booleans(format_scenario_data(_escape_dollar_signs(stack)))
 
-    def _convert_secret(self, spec: Json) -> Json:
+    def _convert_secret(self, spec: JsonObject) -> JsonObject:
         if driver := spec.get("Driver", {}).get("Name"):
             return {"driver": driver, **_convert_labels_and_templating(spec)}
         self.files[SECRET_FILE] = UNKNOWN_SECRET
         return {"file": SECRET_FILE, **_convert_labels_and_templating(spec)}
 
-    def _convert_config(self, spec: Json, *, is_shown: bool) -> Json:
+    def _convert_config(self, spec: JsonObject, *, is_shown: bool) -> JsonObject:
         path = "configs/" + re.sub(r"[^\w.-]|^\.", "_", spec["Name"])
         data = base64.b64decode(spec.get("Data") or "")
         self.files[path] = data if is_shown else redact_config_content(data).encode()
@@ -138,7 +139,7 @@ class StackFile:
 
     # ── specs ────────────────────────────────────────────────────────────────────────────────
 
-    def _read_service_spec(self, body: Json) -> ServiceSpec:
+    def _read_service_spec(self, body: JsonObject) -> ServiceSpec:
         """Read a service's spec, with names in place of ids."""
         spec = read_service_spec(body)
         task = spec.task
@@ -174,7 +175,7 @@ class StackFile:
             options=replace(options, credential_spec=credentials),
         )
 
-    def _convert_service_losslessly(self, spec: ServiceSpec) -> Json:
+    def _convert_service_losslessly(self, spec: ServiceSpec) -> JsonObject:
         service = self._convert_service(service_spec_to_json(spec))
         try:
             converted = self._convert_back_to_spec(spec, service)
@@ -183,7 +184,7 @@ class StackFile:
             converted = self._convert_back_to_spec(spec, service)
         return service | omit_empty(**{SPEC_KEY: compute_spec_patch(converted, spec)})
 
-    def _convert_back_to_spec(self, spec: ServiceSpec, service: Json) -> ServiceSpec:
+    def _convert_back_to_spec(self, spec: ServiceSpec, service: JsonObject) -> ServiceSpec:
         """Convert a stack file's service back to a service spec, as `docker stack deploy` does."""
         container = spec.task.container
         used = {
@@ -193,7 +194,7 @@ class StackFile:
             "configs": [config.name for config in container.configs],
         }
         used["configs"].append(service.get("credential_spec", {}).get("config"))
-        content: Json = {COPY_KEY: True, "services": {spec.name: service}}
+        content: JsonObject = {COPY_KEY: True, "services": {spec.name: service}}
         for section, known in self._declared.items():
             content[section] = {key: known[key] for key in used[section] if key in known}
         file = ComposeFile("stack.yml", _escape_dollar_signs(content))
@@ -203,7 +204,7 @@ class StackFile:
 
     # ── the keys of a service ────────────────────────────────────────────────────────────────
 
-    def _convert_service(self, spec: Json) -> Json:
+    def _convert_service(self, spec: JsonObject) -> JsonObject:
         task = spec["TaskTemplate"]
         container, logging = task["ContainerSpec"], task.get("LogDriver", {})
         variables = (entry.partition("=") for entry in container.get("Env", ()))
@@ -239,7 +240,7 @@ class StackFile:
             deploy=_build_deploy_section(spec),
         )
 
-    def _convert_mount(self, mount: Json) -> Json:
+    def _convert_mount(self, mount: JsonObject) -> JsonObject:
         """Convert a mount, and declare its volume."""
         volume = mount.get("VolumeOptions", {})
         entry = _copy_api_fields(mount, "Type Source Target ReadOnly") | omit_empty(
@@ -257,7 +258,7 @@ class StackFile:
             entry["source"] = self._declare_volume(name, settings)
         return entry
 
-    def _declare_volume(self, name: str, settings: Json) -> str:
+    def _declare_volume(self, name: str, settings: JsonObject) -> str:
         """Add a volume to the stack file's top-level `volumes` section.
 
         Templates aren't valid in keys, and each mount has its own settings.
@@ -275,12 +276,12 @@ def _redact_variable(entry: str) -> str:
     return f"{name}={redact(name, value.encode(), prefix=HIDDEN_PREFIX)}" if value else entry
 
 
-def _convert_labels_and_templating(spec: Json) -> Json:
+def _convert_labels_and_templating(spec: JsonObject) -> JsonObject:
     templating = spec.get("Templating", {}).get("Name")
     return omit_empty(labels=spec.get("Labels"), template_driver=templating)
 
 
-def _build_deploy_section(spec: Json) -> Json:
+def _build_deploy_section(spec: JsonObject) -> JsonObject:
     task, ((mode, counts),) = spec["TaskTemplate"], spec["Mode"].items()
     placement, resources = task.get("Placement") or {}, task.get("Resources") or {}
     replicas = counts.get("Replicas", counts.get("TotalCompletions"))
@@ -319,7 +320,7 @@ def _to_snake_case(key: str) -> str:
     return re.sub("(?<=[a-z])(?=[A-Z])", "_", key).lower()
 
 
-def _copy_api_fields(item: Json | None, keys: str) -> Json:
+def _copy_api_fields(item: JsonObject | None, keys: str) -> JsonObject:
     """Copy the listed API fields that are present, converted to stack file keys and values."""
     return {
         _RENAMED.get(key, _to_snake_case(key)): format_duration(value)
@@ -330,11 +331,11 @@ def _copy_api_fields(item: Json | None, keys: str) -> Json:
     }
 
 
-def convert_resources(resources: Json) -> Json:
+def convert_resources(resources: JsonObject) -> JsonObject:
     """Convert CPU and memory resources to the format of stack files and scenarios."""
     cpus, memory = resources.get("NanoCPUs"), resources.get("MemoryBytes")
     units = (("g", 2**30), ("m", 2**20), ("k", 2**10), ("b", 1))
-    keys: Json = {}
+    keys: JsonObject = {}
     if cpus:
         keys["cpus"] = f"{cpus / 1e9:.9f}".rstrip("0").rstrip(".")
     if memory:
@@ -344,7 +345,7 @@ def convert_resources(resources: Json) -> Json:
     return keys
 
 
-def _convert_file_references(container: Json, kind: str) -> list[Json]:
+def _convert_file_references(container: JsonObject, kind: str) -> list[JsonObject]:
     return [
         {
             "source": item[f"{kind}Name"],
@@ -356,7 +357,7 @@ def _convert_file_references(container: Json, kind: str) -> list[Json]:
     ]
 
 
-def _convert_network(network: Json, swarm: Json) -> Json:
+def _convert_network(network: JsonObject, swarm: JsonObject) -> JsonObject:
     if network["Name"] in PREDEFINED_NETWORKS:
         return {"external": True}
     if network["Driver"] != "overlay":
@@ -377,7 +378,7 @@ def _convert_network(network: Json, swarm: Json) -> Json:
     )
 
 
-def _is_subnet_from_address_pool(text: str, swarm: Json) -> bool:
+def _is_subnet_from_address_pool(text: str, swarm: JsonObject) -> bool:
     subnet = ip_network(text, strict=False)
     pools = (
         ip_network(pool, strict=False) for pool in swarm.get("DefaultAddrPool") or [ADDRESS_POOL]

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 
-from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.object_json import omit_empty
 from simswarm.docker.api.responses import read_service_spec, read_task
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
@@ -26,6 +26,7 @@ from simswarm.scenario.loading.write import format_flow_style, format_scalar, fo
 from simswarm.scenario.masking import SecretMasker
 from simswarm.scenario.model.copy import MAX_PLACED_TASKS, CopiedNode, serialize_task_placements
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, is_hostname
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.base.words import plural
@@ -123,7 +124,7 @@ class SwarmCopy:
 
     # ── the cluster ──────────────────────────────────────────────────────────────────────────
 
-    def _build_scenario(self, beginning: Json, existing: Json) -> Json:
+    def _build_scenario(self, beginning: JsonObject, existing: JsonObject) -> JsonObject:
         swarm, spec = self._snapshot.swarm, self._snapshot.swarm["Spec"]
         managers = sum(name.startswith("m") for name in self._nodes)
         heartbeat = spec["Dispatcher"].get("HeartbeatPeriod")
@@ -179,7 +180,7 @@ class SwarmCopy:
             names | {driver for driver in used if driver.removesuffix(":latest") in names}
         )
 
-    def _build_node_settings(self, name: str, node: Json) -> Json:
+    def _build_node_settings(self, name: str, node: JsonObject) -> JsonObject:
         description = node.get("Description", {})
         resources, platform = description.get("Resources", {}), description.get("Platform", {})
         labels = dict(node["Spec"].get("Labels") or {})
@@ -187,7 +188,7 @@ class SwarmCopy:
             with suppress(ValueError):  # a node may have no address
                 if ip_address(node["Status"].get("Addr")) in ip_network(subnet, strict=False):
                     labels[format_subnet_label(subnet)] = "inside"
-        generic: Json = {}
+        generic: JsonObject = {}
         for item in resources.get("GenericResources") or ():
             if named := item.get("NamedResourceSpec"):
                 generic.setdefault(named["Kind"], []).append(named["Value"])
@@ -280,7 +281,7 @@ class SwarmCopy:
                 )
             yield spec.name, found
 
-    def _build_task_placement(self, spec: ServiceSpec, measured: Measurement) -> Json:
+    def _build_task_placement(self, spec: ServiceSpec, measured: Measurement) -> JsonObject:
         """Return a service's `tasks` setting, which lists the nodes that run its tasks.
 
         For a short job, the result is empty, so that a run waits for all of the job's tasks.
@@ -300,7 +301,7 @@ class SwarmCopy:
         return {"tasks": serialize_task_placements(dict(places[:MAX_PLACED_TASKS]))}
 
 
-def _assign_node_names(nodes: list[Json]) -> dict[str, Json]:
+def _assign_node_names(nodes: list[JsonObject]) -> dict[str, JsonObject]:
     """Choose a scenario name for each node.
 
     Hostnames are used if they are suitable. Otherwise names are generated, starting with the
@@ -309,7 +310,7 @@ def _assign_node_names(nodes: list[Json]) -> dict[str, Json]:
     ordered = sorted(
         nodes, key=lambda node: (not _is_leader(node), natural_sort_key(_get_hostname(node)))
     )
-    named: dict[str, Json] = {}
+    named: dict[str, JsonObject] = {}
     for role in ("manager", "worker"):
         group = [node for node in ordered if node["Spec"]["Role"] == role]
         names = [f"{role[0]}{number}" for number in range(1, len(group) + 1)]
@@ -319,22 +320,22 @@ def _assign_node_names(nodes: list[Json]) -> dict[str, Json]:
     return named
 
 
-def _build_copied_node(node: Json) -> CopiedNode:
+def _build_copied_node(node: JsonObject) -> CopiedNode:
     keys = {"id": node["ID"], "down": _is_down(node)}
     return CopiedNode.model_validate(keys | omit_empty(address=node["Status"].get("Addr")))
 
 
-def _get_hostname(node: Json) -> str:
+def _get_hostname(node: JsonObject) -> str:
     return str(node.get("Description", {}).get("Hostname", node["ID"]))
 
 
-def _get_engine_description(node: Json) -> Json:
+def _get_engine_description(node: JsonObject) -> JsonObject:
     return dict(node.get("Description", {}).get("Engine", {}))
 
 
-def _is_leader(node: Json) -> bool:
+def _is_leader(node: JsonObject) -> bool:
     return bool(node.get("ManagerStatus", {}).get("Leader"))
 
 
-def _is_down(node: Json) -> bool:
+def _is_down(node: JsonObject) -> bool:
     return bool(node["Status"]["State"] == "down")

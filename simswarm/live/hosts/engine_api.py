@@ -17,7 +17,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
+from simswarm.swarm.base.json_types import JsonObject
 
 
 class EngineAPI:
@@ -33,13 +33,13 @@ class EngineAPI:
         """Send a GET request, and return the decoded JSON response."""
         return msgspec.json.decode(await self.send("GET", path, None, **query))
 
-    async def post(self, path: str, body: Json | None = None, **query: object) -> Any:
+    async def post(self, path: str, body: JsonObject | None = None, **query: object) -> Any:
         """Send a JSON body, and return the decoded response, or None if the response is empty."""
         response = await self.send("POST", path, body, **query)
         return msgspec.json.decode(response) if response.strip() else None
 
     async def send(
-        self, method: str, path: str, body: Json | None = None, **query: object
+        self, method: str, path: str, body: JsonObject | None = None, **query: object
     ) -> bytes:
         """Send a request, and return the body of its response."""
         content = b"" if body is None else msgspec.json.encode(body)

@@ -29,7 +29,13 @@ from simswarm.live.compare.tolerances import (
     Tolerance,
     build_request_tolerance,
 )
-from simswarm.live.validate.runs import REAL_COLUMNS, Outcome, RealColumn, RealRun, Sample
+from simswarm.live.validate.runs import (
+    REAL_COLUMNS,
+    ExpectationOutcome,
+    RealColumn,
+    RealRun,
+    Sample,
+)
 from simswarm.runner.expectations.counts import must_stay_in_bounds
 from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario
@@ -77,7 +83,7 @@ class Measure(NamedTuple):
 class Cell:
     """The outcomes of one expectation for one kind of run: simulated, live or docker."""
 
-    outcomes: tuple[Outcome, ...] = ()
+    outcomes: tuple[ExpectationOutcome, ...] = ()
     """One outcome per seed or real run."""
     predicted: bool | None = None
     """True if the simulation predicted these real outcomes, or None if that is inconclusive."""
@@ -182,7 +188,11 @@ def evaluate_predictions(
     ]
     found = []
     for name, measure in (measures | dict.fromkeys(implied, Measure("", EXACT))).items():
-        absent = Outcome("pass") if name in implied else Outcome("undecided", None, "not checked")
+        absent = (
+            ExpectationOutcome("pass")
+            if name in implied
+            else ExpectationOutcome("undecided", None, "not checked")
+        )
         deadline = deadlines.get(name, 0.0)
         outcomes = [sample.outcomes.get(name, absent) for sample in samples]
         simulated = Cell(tuple(_raise_lower_bound(outcome, deadline) for outcome in outcomes))
@@ -246,13 +256,13 @@ def _describe_availability_value(check: model.Availability) -> str:
     return "the longest downtime" if check.min is None else "the fewest healthy tasks"
 
 
-def _get_outcome(run: RealRun, name: str, absent: Outcome) -> Outcome:
+def _get_outcome(run: RealRun, name: str, absent: ExpectationOutcome) -> ExpectationOutcome:
     if run.lost:
-        return Outcome("undecided", None, f"{LOST} ({run.lost})")
+        return ExpectationOutcome("undecided", None, f"{LOST} ({run.lost})")
     return run.sample.outcomes.get(name, absent)
 
 
-def _raise_lower_bound(outcome: Outcome, deadline: float) -> Outcome:
+def _raise_lower_bound(outcome: ExpectationOutcome, deadline: float) -> ExpectationOutcome:
     """Return the outcome of `converged` with a lower bound of at least the deadline that it missed.
 
     A run's own bound leaves out the last `stable` period, so it can be less than the deadline.
@@ -263,7 +273,7 @@ def _raise_lower_bound(outcome: Outcome, deadline: float) -> Outcome:
 
 
 def _compare_real_runs_to_simulation(
-    runs: Sequence[tuple[RealRun, Outcome]], simulated: Cell, measure: Measure
+    runs: Sequence[tuple[RealRun, ExpectationOutcome]], simulated: Cell, measure: Measure
 ) -> Cell:
     outcomes = tuple(outcome for _, outcome in runs)
     decided = [outcome for outcome in simulated.outcomes if outcome.verdict != "undecided"]
@@ -274,7 +284,7 @@ def _compare_real_runs_to_simulation(
             else ""
         )
         return Cell(outcomes, None, why or "nothing was simulated")
-    hits: list[Outcome] = []
+    hits: list[ExpectationOutcome] = []
     misses, doubts, is_doubtful = [], [], False
     for run, outcome in runs:
         fault = run.find_fault_before(outcome.at if outcome.verdict == "pass" else None)
@@ -305,7 +315,7 @@ def _compare_real_runs_to_simulation(
 
 
 def _is_below_simulated_range(
-    real: Outcome, simulated: Sequence[Outcome], measure: Measure
+    real: ExpectationOutcome, simulated: Sequence[ExpectationOutcome], measure: Measure
 ) -> bool:
     """Return True if a real duration is shorter than all simulated ones, beyond the tolerance.
 
@@ -321,7 +331,9 @@ def _join_unique(texts: Iterable[str]) -> str:
     return "; ".join(dict.fromkeys(texts))
 
 
-def _describe_miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
+def _describe_miss(
+    real: ExpectationOutcome, simulated: Sequence[ExpectationOutcome], measure: Measure
+) -> str:
     """Describe how a decided real outcome differs from all simulated ones; empty if it doesn't."""
     alike = [outcome for outcome in simulated if outcome.verdict == real.verdict]
     if not alike:
@@ -356,7 +368,9 @@ def _describe_miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure
     return measure.describe_outlier(real.value, max(lowest, 0.0), highest)
 
 
-def _describe_unlikely_verdicts(real: Sequence[Outcome], simulated: Sequence[Outcome]) -> list[str]:
+def _describe_unlikely_verdicts(
+    real: Sequence[ExpectationOutcome], simulated: Sequence[ExpectationOutcome]
+) -> list[str]:
     """Describe the verdicts that are much more frequent in real runs than in simulation."""
     found, runs = [], len(real)
     for verdict, count in Counter(outcome.verdict for outcome in real).items():

@@ -15,11 +15,12 @@ from simswarm.live.validate.spans import KINDS, Span, measure_spans
 from simswarm.parallel.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.bundle import Bundle, BundleError
-from simswarm.runner.results.result import Json, serialize_expectation
+from simswarm.runner.results.result import serialize_expectation
 from simswarm.runner.runner import measure_durations_past_end, play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.agent.task import UNHEALTHY
+from simswarm.swarm.base.json_types import JsonObject
 
 SEEDS_PER_JOB = 5
 RealColumn = Literal["live", "docker"]
@@ -27,7 +28,7 @@ REAL_COLUMNS: tuple[RealColumn, ...] = ("live", "docker")
 
 
 @dataclass(frozen=True)
-class Outcome:
+class ExpectationOutcome:
     """The result of one expectation in one run."""
 
     verdict: Verdict
@@ -44,7 +45,7 @@ class Outcome:
 class Sample:
     """The summary of one run of a scenario: its outcomes, history and measured spans."""
 
-    outcomes: Mapping[str, Outcome]
+    outcomes: Mapping[str, ExpectationOutcome]
     """The outcome of each expectation, by name."""
     broken: Mapping[str, str]
     """The invariants that were broken, each with its first violation."""
@@ -64,7 +65,7 @@ class RealRun:
     path: str
     """The path of the run's bundle."""
     sample: Sample
-    result: Json
+    result: JsonObject
     lost: str = ""
     """The reason why the run wasn't observed to its end; empty if it was."""
     faults: tuple[tuple[float, str], ...] = ()
@@ -153,7 +154,7 @@ def _build_sample(result: Mapping[str, Any], history: History, spans: tuple[Span
     premises = result.get("unmet_premises", ())
     if unmet := next((f"{premise['name']}: {premise['message']}" for premise in premises), ""):
         # Two runs that pass without the scenario's faults confirm nothing about those faults.
-        undecided = Outcome("undecided", None, unmet)
+        undecided = ExpectationOutcome("undecided", None, unmet)
         outcomes = {
             name: undecided if outcome.verdict == "pass" else outcome
             for name, outcome in outcomes.items()
@@ -184,7 +185,7 @@ def find_abandoned_services(result: Mapping[str, Any]) -> frozenset[str]:
     return frozenset(found)
 
 
-def _parse_outcome(expectation: Json) -> Outcome:
+def _parse_outcome(expectation: JsonObject) -> ExpectationOutcome:
     if expectation["verdict"] not in ("pass", "fail", "undecided"):
         raise ValueError("unknown verdict")
     is_partial = bool(expectation.get("partial"))
@@ -199,7 +200,7 @@ def _parse_outcome(expectation: Json) -> Outcome:
     )
     if waited is not None and expectation["verdict"] == "fail":
         value = None  # a downtime that hasn't ended
-    return Outcome(
+    return ExpectationOutcome(
         expectation["verdict"], value, str(expectation["message"]), at, waited, is_partial
     )
 

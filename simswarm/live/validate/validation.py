@@ -16,9 +16,9 @@ from simswarm.live.validate.prediction import Cell, Prediction, evaluate_predict
 from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.live.validate.score import compute_scores
-from simswarm.runner.results.result import Json
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.json_types import JsonObject
 
 FIRST_SEEDS = range(1, 51)
 MORE_SEEDS = range(51, 201)
@@ -79,7 +79,7 @@ class Validation:
         """The images that the stub replaced in any real run."""
         return sorted({image for run in self.runs for image in run.stub_images})
 
-    def to_json(self) -> Json:
+    def to_json(self) -> JsonObject:
         """Return the result that `validate --format json` prints."""
         scored = compute_scores(self.expectations, self.samples, self.runs)
         return {
@@ -138,7 +138,7 @@ def evaluate(
     return Validation(scenario, samples, runs, found, facts, reasons)
 
 
-def _expectation_to_json(prediction: Prediction) -> Json:
+def _expectation_to_json(prediction: Prediction) -> JsonObject:
     values = prediction.simulated.values
     low, high = min(values, default=None), max(values, default=None)
     allowed = prediction.measure.tolerance.widen(min(values), max(values)) if values else None
@@ -159,11 +159,11 @@ def _expectation_to_json(prediction: Prediction) -> Json:
     }
 
 
-def _bounds_to_json(cell: Cell) -> Json:
+def _bounds_to_json(cell: Cell) -> JsonObject:
     return {"lower_bounds": cell.lower_bounds} if cell.lower_bounds else {}
 
 
-def _cell_to_json(cell: Cell) -> Json:
+def _cell_to_json(cell: Cell) -> JsonObject:
     evaluation = {"predicted": cell.predicted, "reason": cell.reason}
     return {
         "measured": cell.values,
@@ -173,5 +173,5 @@ def _cell_to_json(cell: Cell) -> Json:
     }
 
 
-def _verdict_to_json(cell: Cell) -> Json:
+def _verdict_to_json(cell: Cell) -> JsonObject:
     return {"verdict": cell.verdict, "verdicts": dict(cell.verdicts)}

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.history import RunHistory
-from simswarm.report.task_path.path import Step, TaskPath
+from simswarm.report.task_path.path import PathStep, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.base.words import plural
@@ -40,7 +40,7 @@ class SpecChange:
     paths: list[TaskPath] = field(default_factory=list)
     """The tasks that were created from this spec."""
 
-    def build_step(self) -> Step:
+    def build_step(self) -> PathStep:
         """Return the first step of a task that was created from this spec."""
         record = self.record
         mode, replicas, image = record.get("mode"), record.get("replicas"), record.get("image")
@@ -55,7 +55,7 @@ class SpecChange:
             request = truncate_with_ellipsis(request, _MAX_REQUEST_LENGTH)
             forwarded = "" if call.node == record.node else f", forwarded by {call.node},"
             text = f"accepted `{request}`{forwarded} and {text}"
-        return Step(record.t_ns, "API", "done", record.node, text)
+        return PathStep(record.t_ns, "API", "done", record.node, text)
 
     def is_named_by(self, request: str) -> bool:
         """Return True if a command line refers to this service, or to its stack."""

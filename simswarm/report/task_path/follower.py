@@ -16,7 +16,14 @@ from simswarm.report.service_story import SHORT_ID_LENGTH, describe_overload
 from simswarm.report.story import describe_crash, format_span
 from simswarm.report.task_path.context import SwarmContext
 from simswarm.report.task_path.outdated import describe_forgotten_task
-from simswarm.report.task_path.path import COMPONENTS, Component, Progress, Status, Step, TaskPath
+from simswarm.report.task_path.path import (
+    COMPONENTS,
+    Component,
+    PathStep,
+    Progress,
+    Status,
+    TaskPath,
+)
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
@@ -292,7 +299,7 @@ class TaskPaths:
                 pass
             case "die" if container is not None and container.crash is not None:
                 text = f"the container is gone: {describe_crash(container.crash)}"
-                path.steps.append(Step(record.t_ns, "executor", "failed", record.node, text))
+                path.steps.append(PathStep(record.t_ns, "executor", "failed", record.node, text))
             case "die":
                 code = record.get("exit_code")
                 text = f"the container exited with code {code}"
@@ -345,13 +352,13 @@ def _advance(
     has_failed: bool = False,
 ) -> None:
     path.advance(
-        Step(record.t_ns, component, "failed" if has_failed else "done", record.node, text)
+        PathStep(record.t_ns, component, "failed" if has_failed else "done", record.node, text)
     )
 
 
 def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text: str) -> None:
     """Add a step that doesn't take the task any further."""
-    path.steps.append(Step(record.t_ns, component, "done", record.node, text))
+    path.steps.append(PathStep(record.t_ns, component, "done", record.node, text))
 
 
 def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
@@ -368,10 +375,10 @@ def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
         return
     else:
         text = f"reported the state {path.state}{error}"
-        path.advance(Step(record.t_ns, "executor", status, path.node, text))
+        path.advance(PathStep(record.t_ns, "executor", status, path.node, text))
         return
     text = f"set the state to {path.state}{error}"
-    path.steps.append(Step(record.t_ns, component, status, record.node, text))
+    path.steps.append(PathStep(record.t_ns, component, status, record.node, text))
 
 
 def _get_slot_key(path: TaskPath) -> _SlotKey:

@@ -24,7 +24,7 @@ Status = Literal["done", "failed", "unrecorded", "waiting", "unreached"]
 _ENDED = ("complete", "shutdown", "failed", "rejected", "remove", "orphaned")
 
 
-class Step(NamedTuple):
+class PathStep(NamedTuple):
     """One component's decision about a task."""
 
     t: Instant
@@ -52,11 +52,11 @@ class Progress(NamedTuple):
     """The reason why the first remaining component hasn't finished; empty if it is unknown."""
     has_ended: bool
 
-    def list_remaining_steps(self) -> list[Step]:
+    def list_remaining_steps(self) -> list[PathStep]:
         """Return a step for each remaining component."""
         status: Status = "unreached" if self.has_ended else "waiting"
         return [
-            Step(self.t, component, status, text=self.reason if position == 0 else "")
+            PathStep(self.t, component, status, text=self.reason if position == 0 else "")
             for position, component in enumerate(self.remaining)
         ]
 
@@ -76,7 +76,7 @@ class TaskPath:
     """True if `--force-new-cluster` has discarded the task's creation."""
     oom_kill: str | None = None
     """The description of the OOM kill that ended its container, if there was one."""
-    steps: list[Step] = field(default_factory=list)
+    steps: list[PathStep] = field(default_factory=list)
     progress: list[Progress] = field(default_factory=list)
     """Each change of what the task is waiting for, oldest first."""
     reached: int = 0
@@ -97,15 +97,15 @@ class TaskPath:
         """True unless the task is supposed to stop."""
         return self.desired not in ("shutdown", "remove")
 
-    def list_steps(self) -> list[Step]:
+    def list_steps(self) -> list[PathStep]:
         """Return the steps so far, followed by the remaining ones."""
         return [*self.steps, *self.progress[-1].list_remaining_steps()]
 
-    def advance(self, step: Step) -> None:
+    def advance(self, step: PathStep) -> None:
         """Add a step that takes the task to its component, and mark skipped ones as unrecorded."""
         position = COMPONENTS.index(step.component)
         for skipped in COMPONENTS[self.reached : position]:
-            self.steps.append(Step(step.t, skipped, "unrecorded"))
+            self.steps.append(PathStep(step.t, skipped, "unrecorded"))
         if position < self.reached:
             # In a live run, the records of different nodes can arrive out of order.
             self.steps = [

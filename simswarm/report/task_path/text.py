@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.report.task_path.follower import TaskPaths
-from simswarm.report.task_path.path import COMPONENTS, Step, TaskPath
+from simswarm.report.task_path.path import COMPONENTS, PathStep, TaskPath
 from simswarm.swarm.base.trace import TraceRecord
 
 
@@ -41,7 +41,7 @@ def format_task_path(path: TaskPath) -> list[str]:
     ]
 
 
-def describe_step(step: Step) -> str:
+def describe_step(step: PathStep) -> str:
     """Return a step's decision, or the reason why it has none."""
     match step.status:
         case "done" | "failed":
@@ -54,5 +54,5 @@ def describe_step(step: Step) -> str:
             return "not reached"
 
 
-def _format_time(step: Step) -> str:
+def _format_time(step: PathStep) -> str:
     return f"{step.t / 1e9:.3f} s" if step.is_recorded else "-"

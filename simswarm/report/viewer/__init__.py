@@ -16,7 +16,7 @@ from simswarm.report.viewer.protocol import build_protocol_page
 from simswarm.report.viewer.raft_trace import build_raft_page
 from simswarm.report.viewer.recording import Recording
 from simswarm.report.viewer.run_data import RunDataBuilder
-from simswarm.report.viewer.steps import DOWN, NodeState, SentMessage, Step
+from simswarm.report.viewer.steps import DOWN, NodeState, ProtocolStep, SentMessage
 from simswarm.report.viewer.swarm import build_swarm_page
 
 __all__ = [
@@ -25,10 +25,10 @@ __all__ = [
     "HostPage",
     "NodeState",
     "Page",
+    "ProtocolStep",
     "Recording",
     "RunDataBuilder",
     "SentMessage",
-    "Step",
     "build_host_page",
     "build_protocol_page",
     "build_raft_page",

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 
 from simswarm.docker.units import truncate_with_ellipsis
-from simswarm.report.viewer.steps import DOWN, NodeState, Step, describe_state_changes
+from simswarm.report.viewer.steps import DOWN, NodeState, ProtocolStep, describe_state_changes
 
 MAX_MILESTONES = 21
 """The maximum number of faults, role changes and term changes to list in a run's summary."""
@@ -30,7 +30,7 @@ _INDENT = " " * 18
 class Transcript:
     """The recorded protocol steps of one run, from which a text summary is generated."""
 
-    steps: Sequence[Step] = ()
+    steps: Sequence[ProtocolStep] = ()
     final: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """Maps each member that is still running at the end to a description of its final state."""
     highlights: Sequence[int] = ()
@@ -62,7 +62,7 @@ def narrate(
         yield truncate_with_ellipsis(line, MAX_WIDTH)
 
 
-def find_last_decisive_steps(steps: Sequence[Step]) -> list[int]:
+def find_last_decisive_steps(steps: Sequence[ProtocolStep]) -> list[int]:
     """Return the indexes of the very last step, and of the last steps that had an effect.
 
     A run that fails to make progress ends with many seconds of heartbeats, which explain nothing.
@@ -79,7 +79,7 @@ def find_last_decisive_steps(steps: Sequence[Step]) -> list[int]:
     return decisive[-MAX_DECISIVE:]
 
 
-def _format_steps(steps: Sequence[Step], numbers: Sequence[int]) -> Iterator[str]:
+def _format_steps(steps: Sequence[ProtocolStep], numbers: Sequence[int]) -> Iterator[str]:
     changes = describe_state_changes(steps)
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
@@ -105,7 +105,9 @@ def _format_steps(steps: Sequence[Step], numbers: Sequence[int]) -> Iterator[str
         yield f"{'…':>10} {later} more {'step' if later == 1 else 'steps'}"
 
 
-def _select_steps(steps: Sequence[Step], entry: int | None, values: Sequence[str]) -> list[int]:
+def _select_steps(
+    steps: Sequence[ProtocolStep], entry: int | None, values: Sequence[str]
+) -> list[int]:
     """Return the indexes of the steps to include in the summary."""
     states: dict[str, NodeState] = {}
     milestones, related, active = [], [], []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.report.service_story import SHORT_ID_LENGTH
-from simswarm.report.task_path import Progress, Step, TaskPaths, describe_step
+from simswarm.report.task_path import PathStep, Progress, TaskPaths, describe_step
 from simswarm.swarm.base.time import MILLISECOND
 
 MAX_PATHS = 500
@@ -22,11 +22,11 @@ def pack_task_paths(paths: TaskPaths, task_ids: Iterable[str]) -> dict[str, obje
     - `tasks`: `[id, name, [[time, step], …], [[time, remainder], …]]`, with times in milliseconds;
       only `[id]` if the path is omitted.
     """
-    steps: dict[Step, int] = {}
+    steps: dict[PathStep, int] = {}
     remainders: dict[Progress, int] = {}
 
-    def pack_step(step: Step) -> int:
-        return steps.setdefault(Step(0, *step[1:]), len(steps))
+    def pack_step(step: PathStep) -> int:
+        return steps.setdefault(PathStep(0, *step[1:]), len(steps))
 
     def pack_progress(progress: Progress) -> int:
         return remainders.setdefault(Progress(0, *progress[1:]), len(remainders))

@@ -7,7 +7,12 @@ from collections.abc import Sequence
 from itertools import groupby
 
 from simswarm.report.viewer.page import Heading, Page, make_page
-from simswarm.report.viewer.steps import NodeState, Step, describe_state_changes, find_key_steps
+from simswarm.report.viewer.steps import (
+    NodeState,
+    ProtocolStep,
+    describe_state_changes,
+    find_key_steps,
+)
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 
@@ -21,7 +26,7 @@ PLAIN_STEPS = 40
 def build_protocol_page(
     heading: Heading,
     nodes: Sequence[str],
-    steps: Sequence[Step],
+    steps: Sequence[ProtocolStep],
     *,
     between: tuple[Instant, Instant] | None = None,
     at: Instant | None = None,
@@ -41,7 +46,7 @@ def build_protocol_page(
     Raises:
         InvalidSpec: there is no step in the window.
     """
-    steps = steps or [Step(0, "", "no node has taken a step", fault=True)]
+    steps = steps or [ProtocolStep(0, "", "no node has taken a step", fault=True)]
     times = [step.t for step in steps]
     window = range(len(steps))
     if between is not None:
@@ -78,7 +83,7 @@ def build_protocol_page(
 
 
 def _serialize_steps(
-    steps: Sequence[Step], shown: range, changes: Sequence[str], unfolded: set[int]
+    steps: Sequence[ProtocolStep], shown: range, changes: Sequence[str], unfolded: set[int]
 ) -> list[dict[str, object]]:
     """Serialize the steps for the page's script, omitting empty fields."""
     senders = {sent.id: number for number, step in enumerate(steps) for sent in step.sent}

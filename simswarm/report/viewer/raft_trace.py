@@ -14,7 +14,7 @@ from simswarm.report.story import SENTENCES, truncate_to_one_line
 from simswarm.report.viewer.page import Page
 from simswarm.report.viewer.protocol import build_protocol_page
 from simswarm.report.viewer.recording import Recording
-from simswarm.report.viewer.steps import DOWN, NodeState, SentMessage, Step
+from simswarm.report.viewer.steps import DOWN, NodeState, ProtocolStep, SentMessage
 from simswarm.report.viewer.tracks import natural_sort_key
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
@@ -50,12 +50,14 @@ def build_raft_page(
     nodes = sorted({step.node for step in steps if step.node}, key=natural_sort_key)
     heading, failure = run.heading(), run.first_failure
     if failure is not None and all(step.t != failure for step in steps):
-        insort(steps, Step(failure, "", heading.summary, fault=True), key=lambda step: step.t)
+        insort(
+            steps, ProtocolStep(failure, "", heading.summary, fault=True), key=lambda step: step.t
+        )
     opening = failure if at is None else at
     return build_protocol_page(heading, nodes, steps, between=between or (0, run.end), at=opening)
 
 
-def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
+def extract_raft_steps(records: Sequence[TraceRecord]) -> list[ProtocolStep]:
     """Return the steps of all Raft members, and the faults between them."""
     states = {record.node: NodeState(DOWN) for record in records if record.kind == "raft.log"}
     dropped = {
@@ -70,10 +72,12 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             state = None
             if first.kind in ("process.crash", "node.manager", "node.left"):
                 state = states[node] = replace(states[node], role=DOWN)
-            steps.append(Step(first.t_ns, node, text, state, fault=True))
+            steps.append(ProtocolStep(first.t_ns, node, text, state, fault=True))
             continue
         if first.kind in _CLIENT_KINDS:
-            steps.append(Step(first.t_ns, node, _describe_client_record(first), notable=True))
+            steps.append(
+                ProtocolStep(first.t_ns, node, _describe_client_record(first), notable=True)
+            )
             continue
         before = states[node]
         for record in group:
@@ -95,7 +99,7 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             received, text = None, _describe_step_trigger(before, after, group)
         notable = any(record.get("message", None) in _NOTABLE_MESSAGES for record in group)
         state = None if after is before else after
-        steps.append(Step(first.t_ns, node, text, state, received, sent, notable=notable))
+        steps.append(ProtocolStep(first.t_ns, node, text, state, received, sent, notable=notable))
     return steps
 
 

@@ -48,7 +48,7 @@ class SentMessage:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class ProtocolStep:
     """One node's reaction to one input, or a fault."""
 
     t: Instant
@@ -75,7 +75,7 @@ class Step:
         return "; ".join((self.text, *self.responses))
 
 
-def describe_state_changes(steps: Sequence[Step]) -> list[str]:
+def describe_state_changes(steps: Sequence[ProtocolStep]) -> list[str]:
     """Return a description of each step's state change; an empty string if there was none."""
     states: dict[str, NodeState] = {}
     changes = []
@@ -86,7 +86,7 @@ def describe_state_changes(steps: Sequence[Step]) -> list[str]:
     return changes
 
 
-def find_key_steps(steps: Sequence[Step]) -> list[int]:
+def find_key_steps(steps: Sequence[ProtocolStep]) -> list[int]:
     """Return the indexes of the steps that the page shows without collapsing them.
 
     These are faults, notable steps, state changes and the last step, plus the steps that sent the

@@ -20,7 +20,6 @@ from itertools import count
 from typing import NamedTuple
 
 from simswarm.docker.addresses import NodeAddresses
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client import Command, Conversation, Done, FollowableCommand, parse
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
@@ -38,6 +37,7 @@ from simswarm.runner.state.local_volumes import local_volume_to_json
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.errors import NotFound
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import Network
@@ -302,7 +302,7 @@ class ScenarioContext:
         host = self.node or self._view.choose_manager()
         return self._view.network_copies(host)
 
-    def list_local_volumes(self) -> Sequence[Json]:
+    def list_local_volumes(self) -> Sequence[JsonObject]:
         """Return the volumes of the node that receives the command, if its engine is simulated."""
         host = self._world.hosts.get(self.node or self._view.choose_manager())
         volumes = host.engine.volumes.values() if isinstance(host, Host) else ()

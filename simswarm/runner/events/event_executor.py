@@ -63,7 +63,7 @@ from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result, ServiceResult, UpdateService
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
-from simswarm.worlds.sim.traffic.requests import NO_ENTRY, Outcome
+from simswarm.worlds.sim.traffic.requests import NO_ENTRY, RequestOutcome
 from simswarm.worlds.sim.world import World
 
 LOG_DIRECTORIES = ("wal/", "snap/")
@@ -457,7 +457,7 @@ class EventExecutor:
         number = self._firing.number
         if problem := self._requests.find_missing_end(action):
             self._record_firing(event, (), text, [problem], idle=True)
-            self._notify_listener(number, Outcome(error=NO_ENTRY, cause=problem))
+            self._notify_listener(number, RequestOutcome(error=NO_ENTRY, cause=problem))
             return UndoAction()
         self._record_firing(event, (self._requests.get_entry(action),), text)
         entropy = self._entropy.fork(f"request/{number}/{self._firing.count}")

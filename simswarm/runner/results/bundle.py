@@ -42,7 +42,7 @@ from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
 from simswarm.worlds.sim.trace_store import TraceStore
 
 if TYPE_CHECKING:  # Reading a bundle shouldn't load the simulator.
-    from simswarm.runner.results.result import Json
+    from simswarm.swarm.base.json_types import JsonObject
 
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")
@@ -108,9 +108,9 @@ def write_bundle(
     *,
     lock: str,
     records: Sequence[TraceRecord],
-    views: Sequence[Json],
+    views: Sequence[JsonObject],
     result: Mapping[str, object],
-    meta: Json,
+    meta: JsonObject,
 ) -> None:
     """Write a bundle; an existing one is replaced atomically."""
     trace_hash = sha256()
@@ -135,7 +135,7 @@ def write_bundle(
 
 
 def _compute_checksums(
-    lock: str, views: Sequence[Json], result: Mapping[str, object]
+    lock: str, views: Sequence[JsonObject], result: Mapping[str, object]
 ) -> dict[str, str]:
     """Return checksums of the bundle's entries that don't depend on JSON formatting."""
     claims = {key: value for key, value in result.items() if key not in ("timing", "bundle")}
@@ -208,12 +208,12 @@ class Bundle:
         return self._parts[LOCK].decode(errors="replace")
 
     @property
-    def result(self) -> Json:
+    def result(self) -> JsonObject:
         """The run's result, as stored in `result.json`."""
         return self._read_json_object(RESULT)
 
     @property
-    def meta(self) -> Json:
+    def meta(self) -> JsonObject:
         """The versions, the digest and the options of the run."""
         return self._read_json_object(META)
 
@@ -226,7 +226,7 @@ class Bundle:
         return f"simswarm replay {shlex.quote(self.path.name)}"
 
     @property
-    def views(self) -> list[Json]:
+    def views(self) -> list[JsonObject]:
         """Periodic summaries of the swarm's state, in chronological order."""
         names = sorted(name for name in self._parts if name.startswith("views/0"))
         return [self._read_json_object(name) for name in names]
@@ -270,7 +270,7 @@ class Bundle:
                 raise BundleError(f"{self.path}: its trace is {error.strerror}") from None
             raise BundleError(f"{self.path}: its trace is damaged ({error})") from None
 
-    def records(self) -> Iterator[Json]:
+    def records(self) -> Iterator[JsonObject]:
         """Yield the records of the trace as JSON objects.
 
         Raises:
@@ -299,7 +299,7 @@ class Bundle:
             records.append(create_trace_record(t, node, kind, fields))
         return records
 
-    def iter_raw_records(self) -> Iterator[tuple[bytes, Json]]:
+    def iter_raw_records(self) -> Iterator[tuple[bytes, JsonObject]]:
         """Yield each raw trace line with its parsed JSON, without validating kinds or fields.
 
         Raises:
@@ -317,7 +317,7 @@ class Bundle:
                 )
             yield line, record
 
-    def _read_json_object(self, name: str) -> Json:
+    def _read_json_object(self, name: str) -> JsonObject:
         try:
             found = json.loads(self._parts[name])
         except (ValueError, RecursionError) as error:
@@ -354,7 +354,7 @@ def _is_trace_record(record: Any) -> bool:
     )
 
 
-def compare_bundles(a: Bundle, b: Bundle) -> Json:
+def compare_bundles(a: Bundle, b: Bundle) -> JsonObject:
     """Compare the verdicts and measurements of two run bundles."""
     first, second = a.result, b.result
     expectations = [
@@ -362,7 +362,7 @@ def compare_bundles(a: Bundle, b: Bundle) -> Json:
     ]
     services = [run.get("services", {}) for run in (first, second)]
     failed = [_count_failed_requests(run) for run in (first, second)]
-    comparison: Json = {
+    comparison: JsonObject = {
         "digests": [first.get("digest"), second.get("digest")],
         "first_difference": find_first_difference(a, b),
         "verdicts": [first.get("verdict"), second.get("verdict")],
@@ -384,7 +384,7 @@ def compare_bundles(a: Bundle, b: Bundle) -> Json:
     return {"identical": are_equal and not (a.edited_parts or b.edited_parts), **comparison}
 
 
-def find_first_difference(a: Bundle, b: Bundle) -> Json | None:
+def find_first_difference(a: Bundle, b: Bundle) -> JsonObject | None:
     """Return the first pair of records in which two traces differ, or None if they are equal.
 
     Negative times are compared relative to the first record, because t = 0 depends on how long the
@@ -405,12 +405,12 @@ def find_first_difference(a: Bundle, b: Bundle) -> Json | None:
     return None
 
 
-def _count_elections(result: Json) -> int:
+def _count_elections(result: JsonObject) -> int:
     changes = result.get("raft", {}).get("leader_changes", [])
     return sum(change["at"] > 0 for change in changes)
 
 
-def _count_failed_requests(result: Json) -> dict[str, int]:
+def _count_failed_requests(result: JsonObject) -> dict[str, int]:
     """Return the number of failed requests for each traffic destination."""
     failed: dict[str, int] = {}
     for flow in result.get("traffic", []):
@@ -418,7 +418,7 @@ def _count_failed_requests(result: Json) -> dict[str, int]:
     return failed
 
 
-def _build_comparison_rows(runs: Sequence[Json], **fields: str) -> list[Json]:
+def _build_comparison_rows(runs: Sequence[JsonObject], **fields: str) -> list[JsonObject]:
     """Return a row for each name with the fields of both runs, using None for missing values."""
     names = dict.fromkeys(name for run in runs for name in run)
     return [

@@ -9,7 +9,6 @@ Verdicts are computed in `runner/expectations/`, and `bundle.py` stores the resu
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeAlias
 
 from simswarm.check.invariant import Invariant
 from simswarm.docker.update_states import format_update_state
@@ -27,13 +26,12 @@ from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.scenario import Nemesis
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.model_version import MODEL_VERSION as MODEL_VERSION
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.model.specs import format_mode
 from simswarm.worlds.sim.driver import RaftProgress
-
-Json: TypeAlias = dict[str, Any]
 
 
 def seconds(instant: Instant | None) -> float | None:
@@ -216,7 +214,7 @@ def _serialize_tasks(view: ClusterView, facts: ServiceFacts) -> list[schema.Task
     ]
 
 
-def serialize_view(view: ClusterView) -> Json:
+def serialize_view(view: ClusterView) -> JsonObject:
     """Summarise the swarm's present state."""
     services = sorted(view.committed.services_by_name.items())
     return {

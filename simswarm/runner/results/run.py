@@ -23,7 +23,7 @@ from simswarm.files.userfiles import refuse_overwriting_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results import schema
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
-from simswarm.runner.results.result import MODEL_VERSION, Json
+from simswarm.runner.results.result import MODEL_VERSION
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption, format_assumption_lines
@@ -36,6 +36,7 @@ from simswarm.scenario.recorded_digest import (
     format_digest_lines,
 )
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.base.trace import TraceRecord
@@ -139,7 +140,7 @@ class Run:
     """The results of the expectations, each with its `verdict`, `at` and `measured`."""
     _checkpoints: Sequence[Checkpoint] = ()
     """Intermediate digests, which locate the point at which two runs diverge."""
-    _views: Sequence[Json] = ()
+    _views: Sequence[JsonObject] = ()
     """Periodic summaries of the swarm's state, for the bundle; empty unless requested."""
     _resolved: Resolved = field(default_factory=dict)
     """The nodes that random targets resolved to, by event index and field."""

@@ -9,10 +9,10 @@ from typing import Literal
 from simswarm.runner.state.ground_truth import runs_image
 from simswarm.swarm.base.trace import TraceRecord
 
-Step = Literal["pull", "reject", "create", "start"]
+ImageStep = Literal["pull", "reject", "create", "start"]
 
 
-def _list_steps_that_use(setting: str) -> tuple[Step, ...]:
+def _list_steps_that_use(setting: str) -> tuple[ImageStep, ...]:
     """Return the steps that show that a setting of an image was used.
 
     A slow or failing step leaves no record when it begins, so the step before it counts too. Real
@@ -33,7 +33,7 @@ class ImageSteps:
     """The number of pulls, rejected tasks, and created and started containers of each image."""
 
     def __init__(self) -> None:
-        self._counts = Counter[tuple[Step, str]]()
+        self._counts = Counter[tuple[ImageStep, str]]()
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a trace record; ignore irrelevant kinds."""

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.units import format_api_timestamp
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 from simswarm.worlds.sim.machine.volumes import LocalVolume, get_volume_path
 
 
 def local_volume_to_json(
     volume: LocalVolume, format_time: Callable[[Instant], str] = format_api_timestamp
-) -> Json:
+) -> JsonObject:
     """Convert a node-local volume to the JSON that `docker volume inspect` shows."""
     return {
         "CreatedAt": format_time(volume.created),

@@ -36,8 +36,8 @@ from simswarm.worlds.sim.traffic.requests import (
     NO_NETWORK,
     BrokenConnection,
     Client,
-    Outcome,
     Request,
+    RequestOutcome,
 )
 from simswarm.worlds.sim.traffic.servers import MAX_OPEN_EXCHANGES, Servers
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
@@ -97,7 +97,7 @@ class PendingRequest:
     """The service that `to` selected."""
     counts_for: tuple[str, ...]
     """The services whose availability statistics include this request."""
-    attempts: list[Outcome] = field(default_factory=list)
+    attempts: list[RequestOutcome] = field(default_factory=list)
 
 
 class TrafficRunner:
@@ -258,9 +258,9 @@ class TrafficRunner:
         request = request._replace(is_traced=self._sent == self.traced)
         sent = PendingRequest(state, self._sent, now, request, service, counts_for)
         if not is_matched and flow.through is None:
-            self._finish_request(sent, Outcome(error=NO_MATCH, sent=self._world.now))
+            self._finish_request(sent, RequestOutcome(error=NO_MATCH, sent=self._world.now))
         elif flow.via not in BY_PORT and not request.networks:
-            self._finish_request(sent, Outcome(error=NO_NETWORK, sent=self._world.now))
+            self._finish_request(sent, RequestOutcome(error=NO_NETWORK, sent=self._world.now))
         else:
             state.client.send(request, partial(self._on_attempt, sent))
 
@@ -331,14 +331,14 @@ class TrafficRunner:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_attempt(self, sent: PendingRequest, outcome: Outcome) -> None:
+    def _on_attempt(self, sent: PendingRequest, outcome: RequestOutcome) -> None:
         if outcome.error and len(sent.attempts) < sent.state.flow.retries:
             sent.attempts.append(outcome)
             sent.state.client.send(sent.request, partial(self._on_attempt, sent))
         else:
             self._finish_request(sent, outcome)
 
-    def _finish_request(self, sent: PendingRequest, outcome: Outcome) -> None:
+    def _finish_request(self, sent: PendingRequest, outcome: RequestOutcome) -> None:
         """Count a request with the outcome of its last attempt."""
         state = sent.state
         sent.attempts.append(outcome)
@@ -386,7 +386,7 @@ class TrafficRunner:
             reason, hint = obstacle
             sent.state.port_problems[f"'{front.name}' {reason}; {hint}"] = None
 
-    def _record_traced_call(self, request: int, outcome: Outcome, depth: int) -> None:
+    def _record_traced_call(self, request: int, outcome: RequestOutcome, depth: int) -> None:
         """Record a traced request attempt or downstream call, with all of its nested calls."""
         self._world.observe(
             outcome.entry,
@@ -430,7 +430,7 @@ def _explain_unsent_request(state: FlowState, request: Request | None) -> str:
     return f"the flow's client {state.flow.source} wasn't running"
 
 
-def _build_route_fields(outcome: Outcome) -> dict[str, Field]:
+def _build_route_fields(outcome: RequestOutcome) -> dict[str, Field]:
     route = outcome.route
     return {
         "name": route.name or None,

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 from simswarm.worlds.sim.world import World
 
 RECOVERED: Duration = 5 * SECOND
@@ -45,7 +45,7 @@ class _Outage:
             self.served.popleft()
 
 
-def build_failure_fields(outcome: Outcome) -> dict[str, Field]:
+def build_failure_fields(outcome: RequestOutcome) -> dict[str, Field]:
     """Return the trace fields for a failed request: the cause, the caller and the callee."""
     origin = outcome.root_cause_outcome
     cause = f"{origin.callee} is down" if origin.is_callee_down else origin.cause
@@ -75,7 +75,7 @@ class OutageDetector:
         """Forget a request that has no outcome."""
         del self._under_way[number]
 
-    def add(self, number: int, service: str, outcome: Outcome) -> None:
+    def add(self, number: int, service: str, outcome: RequestOutcome) -> None:
         """Record the outcome of a request."""
         sent = self._under_way.pop(number)
         if outcome.error:
@@ -90,7 +90,7 @@ class OutageDetector:
         if self._outage is not None and len(self._outage.served) >= RECOVERED_REQUESTS:
             self._end_outage(RECOVERED_AT_THE_END)
 
-    def _on_failure(self, sent: Instant, service: str, outcome: Outcome) -> None:
+    def _on_failure(self, sent: Instant, service: str, outcome: RequestOutcome) -> None:
         outage = self._outage = self._outage or _Outage(service, sent, sent)
         outage.service, outage.failed = service, outage.failed + 1
         outage.first, outage.last = min(outage.first, sent), max(outage.last, sent)

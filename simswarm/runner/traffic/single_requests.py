@@ -17,14 +17,14 @@ from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.client import SimulatedClient
 from simswarm.worlds.sim.traffic.exchange import Exchange
-from simswarm.worlds.sim.traffic.requests import RESPONSE_SIZE, TIMED_OUT, Outcome, Request
+from simswarm.worlds.sim.traffic.requests import RESPONSE_SIZE, TIMED_OUT, Request, RequestOutcome
 from simswarm.worlds.sim.traffic.servers import Server, Servers
 from simswarm.worlds.sim.traffic.tcp import generate_backoff_timeouts
 
 
 @dataclass(slots=True, eq=False)
 class _OpenRequest:
-    on_outcome: Callable[[Outcome], None]
+    on_outcome: Callable[[RequestOutcome], None]
     action: actions.Request
     entry: str
     entropy: Entropy
@@ -56,7 +56,10 @@ class SingleRequests:
         return self._servers.find(action.source) if action.to and action.source else None
 
     def send(
-        self, action: actions.Request, entropy: Entropy, on_outcome: Callable[[Outcome], None]
+        self,
+        action: actions.Request,
+        entropy: Entropy,
+        on_outcome: Callable[[RequestOutcome], None],
     ) -> None:
         """Send the request of an event. Its nodes and its sending task must exist."""
         delays = generate_backoff_timeouts(SYN_TIMEOUT)
@@ -70,7 +73,7 @@ class SingleRequests:
     def _call(self, request: _OpenRequest, caller: Server) -> None:
         """Send the request from a task's container."""
 
-        def on_outcome(outcome: Outcome) -> None:
+        def on_outcome(outcome: RequestOutcome) -> None:
             self._world.add_step(caller.node, outcome.build_step(with_calls=False))
             self._finish(request, outcome, caller.task)
 
@@ -88,7 +91,7 @@ class SingleRequests:
         left = request.sent + action.timeout - self._world.now
         if left <= 0:
             cause = f"no packets pass between {action.source} and {action.node}"
-            self._finish(request, Outcome(request.entry, error=TIMED_OUT, cause=cause))
+            self._finish(request, RequestOutcome(request.entry, error=TIMED_OUT, cause=cause))
         elif self._is_entry_cut_off(action.source, request.entry):
             env.call_in(min(next(request.retry_delays), left), self._connect, request)
         else:
@@ -127,7 +130,7 @@ class SingleRequests:
         service = next((name for name, port in over_tcp if port.mode == "ingress"), "")
         return Request(service, "ingress", number, (), entry)
 
-    def _finish(self, request: _OpenRequest, outcome: Outcome, caller: str = "") -> None:
+    def _finish(self, request: _OpenRequest, outcome: RequestOutcome, caller: str = "") -> None:
         outcome = outcome._replace(latency=self._world.now - request.sent)
         self._world.observe(
             request.entry,

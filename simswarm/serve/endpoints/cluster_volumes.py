@@ -13,11 +13,12 @@ from typing import Any, Literal
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, to_api_error
-from simswarm.docker.api.object_json import SHARING, Json, enum_name, volume_to_json
+from simswarm.docker.api.object_json import SHARING, enum_name, volume_to_json
 from simswarm.docker.errors import Refusal
 from simswarm.docker.units import format_pretty_time
 from simswarm.serve.endpoints.volumes import ROUTES as LOCAL
 from simswarm.serve.request import ApiRequest, Routes, json_response, resolve
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.networks import Driver
 from simswarm.swarm.model.objects import Volume
@@ -42,7 +43,7 @@ async def _fetch_cluster_volumes(request: ApiRequest) -> tuple[Volume, ...]:
     return (await request.ask(control.ListVolumes(), control.VolumeList)).volumes
 
 
-def _cluster_volume_to_json(request: ApiRequest, volume: Volume) -> Json:
+def _cluster_volume_to_json(request: ApiRequest, volume: Volume) -> JsonObject:
     data = volume_to_json(volume)
     data["ClusterVolume"] |= request.metadata(volume)
     spec, sent_spec = data["ClusterVolume"]["Spec"], request.state.extras.get(volume.id)
@@ -80,7 +81,7 @@ async def _inspect_volume(request: ApiRequest) -> Any:
     )
 
 
-def _parse_access_mode(mode: Json | None) -> AccessMode | None:
+def _parse_access_mode(mode: JsonObject | None) -> AccessMode | None:
     if mode is None:
         return None
     kind: Literal["mount", "block", ""] = ""
@@ -92,7 +93,7 @@ def _parse_access_mode(mode: Json | None) -> AccessMode | None:
     return AccessMode(kind, scope, _SHARING.get(mode["Sharing"], Sharing.NONE))
 
 
-def _parse_volume_spec(body: Json) -> VolumeSpec:
+def _parse_volume_spec(body: JsonObject) -> VolumeSpec:
     spec = body["ClusterVolumeSpec"]
     topology, capacity = spec.get("AccessibilityRequirements", {}), spec.get("CapacityRange", {})
     return VolumeSpec(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.object_json import omit_empty
 from simswarm.docker.api.service_json import health_check_to_json, mount_to_json
 from simswarm.docker.units import format_human_duration
 from simswarm.serve.daemons import LocalContainer, make_docker_id
@@ -20,13 +20,14 @@ from simswarm.serve.endpoints.network_views import (
 )
 from simswarm.serve.probes import ProbeHistory
 from simswarm.serve.request import NEVER, ApiRequest
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.model.specs import Port
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.volumes import get_volume_name, get_volume_path
 
 
-def _map_names_to_value(names: str, value: object) -> Json:
+def _map_names_to_value(names: str, value: object) -> JsonObject:
     """Return a dictionary that maps each of the space-separated names to `value`."""
     return dict.fromkeys(names.split(), value)
 
@@ -110,7 +111,7 @@ def _format_status_text(state: Container, now: Instant) -> str:
     return f"Exited ({state.exit_code}) {format_human_duration(now - state.ended)} ago"
 
 
-def _build_mounts_json(state: Container) -> list[Json]:
+def _build_mounts_json(state: Container) -> list[JsonObject]:
     mounts = []
     for mount in state.config.mounts:
         entry = {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
@@ -142,7 +143,7 @@ def _find_published_ports(request: ApiRequest, container: LocalContainer) -> lis
     return ports
 
 
-def build_container_summary(request: ApiRequest, container: LocalContainer) -> Json:
+def build_container_summary(request: ApiRequest, container: LocalContainer) -> JsonObject:
     """Convert a container to an entry of the `GET /containers/json` response."""
     state, config = container.state, container.state.config
     probes = _get_current_health_probes(request, container)
@@ -175,7 +176,7 @@ def _get_current_health_probes(request: ApiRequest, container: LocalContainer) -
     return container.probes
 
 
-def _build_health_state_json(request: ApiRequest, container: LocalContainer) -> Json:
+def _build_health_state_json(request: ApiRequest, container: LocalContainer) -> JsonObject:
     if container.state.healthy is None:
         return {}
     probes = _get_current_health_probes(request, container)
@@ -193,7 +194,7 @@ def _get_network_mode(request: ApiRequest, container: LocalContainer) -> str:
     return "bridge" if is_named else container.network_mode
 
 
-def build_container_details(request: ApiRequest, container: LocalContainer) -> Json:
+def build_container_details(request: ApiRequest, container: LocalContainer) -> JsonObject:
     """Convert a container to the JSON that `docker inspect` shows."""
 
     def timestamp(at: Instant | None) -> str:
@@ -256,7 +257,7 @@ def build_container_details(request: ApiRequest, container: LocalContainer) -> J
     }
 
 
-def build_container_stats(request: ApiRequest, container: LocalContainer) -> Json:
+def build_container_stats(request: ApiRequest, container: LocalContainer) -> JsonObject:
     """Return the `docker stats` data: limits, declared memory usage, and other counters of 0."""
     machine = request.host.config.description.resources
     cpus = max(1, machine.nano_cpus // 10**9)
@@ -285,7 +286,7 @@ def build_container_stats(request: ApiRequest, container: LocalContainer) -> Jso
     }
 
 
-def _build_host_config(request: ApiRequest, container: LocalContainer) -> Json:
+def _build_host_config(request: ApiRequest, container: LocalContainer) -> JsonObject:
     config, task = container.state.config, find_container_task(request, container)
     options = config.options
     driver = "" if task is None else task.log_driver
@@ -319,7 +320,7 @@ def _build_host_config(request: ApiRequest, container: LocalContainer) -> Json:
     }
 
 
-def _add_dns_names(request: ApiRequest, state: Container, endpoint: Json) -> Json:
+def _add_dns_names(request: ApiRequest, state: Container, endpoint: JsonObject) -> JsonObject:
     """Add a container's DNS names to an endpoint. Before API 1.45, its short id is an alias."""
     if request.api.newest < 44:
         return endpoint
@@ -331,7 +332,7 @@ def _add_dns_names(request: ApiRequest, state: Container, endpoint: Json) -> Jso
     return endpoint | {"Aliases": aliases or None, "DNSNames": names}
 
 
-def _build_network_settings(request: ApiRequest, container: LocalContainer) -> Json:
+def _build_network_settings(request: ApiRequest, container: LocalContainer) -> JsonObject:
     sandbox = make_docker_id(container.state.id)
     endpoints = {
         name: endpoint if name in PREDEFINED else _add_dns_names(request, container.state, endpoint)

@@ -15,7 +15,6 @@ from contextlib import suppress
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, NotSimulatedError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.filters import FilterPredicate, apply_filters, has_label
 from simswarm.docker.units import format_api_timestamp
 from simswarm.scenario.model import Event
@@ -42,6 +41,7 @@ from simswarm.serve.request import (
 )
 from simswarm.serve.streams import POLL_SECONDS, Stream, encode_json_line
 from simswarm.swarm.base.engine import ContainerConfig, ContainerMount, ContainerOptions
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels
 from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START, ENGINE_FAILED
 from simswarm.worlds.sim.machine.containers import KILLED, Container, OutputLine
@@ -120,7 +120,7 @@ async def _list_containers(request: ApiRequest) -> object:
     return apply_filters(summaries, filters, tests)[:limit]
 
 
-async def _inspect_container(request: ApiRequest) -> Json:
+async def _inspect_container(request: ApiRequest) -> JsonObject:
     return build_container_details(request, find_container(request, request.ref))
 
 
@@ -132,7 +132,7 @@ def find_running_container(request: ApiRequest, ref: str, prefix: str = "") -> L
     return container
 
 
-async def _list_processes(request: ApiRequest) -> Json:
+async def _list_processes(request: ApiRequest) -> JsonObject:
     config = find_running_container(request, request.ref).state.config
     command = " ".join(config.command + config.args)
     process = [config.options.user or "root", "1", "0", "0", "00:00", "?", "00:00:00", command]
@@ -159,7 +159,7 @@ async def _stream_stats(request: ApiRequest) -> Response:
     return Stream(samples(), "application/json")
 
 
-def _parse_mounts(host_config: Json) -> tuple[ContainerMount, ...]:
+def _parse_mounts(host_config: JsonObject) -> tuple[ContainerMount, ...]:
     """Parse the `Mounts` and `Binds` (such as `data:/var/data:ro`) of a `HostConfig`."""
     mounts = [
         ContainerMount(
@@ -389,7 +389,7 @@ async def _remove_container(request: ApiRequest) -> Response:
     return Response(status_code=204)
 
 
-async def _prune_containers(request: ApiRequest) -> Json:
+async def _prune_containers(request: ApiRequest) -> JsonObject:
     filters, deleted = request.filters(("label", "label!", "until")), []
     until = parse_until_filter(request, filters)
     for id, container in list(request.daemon.containers.items()):

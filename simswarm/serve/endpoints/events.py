@@ -10,11 +10,11 @@ from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.event_json import matches_filters, swarm_event_to_json
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.versions import EVENT, drop_fields_not_in_version
 from simswarm.docker.client.filters import Filters
 from simswarm.serve.request import ApiRequest, Routes
 from simswarm.serve.streams import Chunks, Stream, encode_json_line
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.wire.events import FollowEvents
 
@@ -41,7 +41,7 @@ async def _stream_events(request: ApiRequest, period: FollowEvents, filters: Fil
     serial, commits = (daemon.serial, node.events.commits) if period == FollowEvents() else (0, 0)
     times = range(period.since or 0, 2**64 if period.until is None else period.until + 1)
 
-    def read() -> Iterator[Json | None]:
+    def read() -> Iterator[JsonObject | None]:
         nonlocal serial, commits
         _update_all_health_probes(request)
         local = [pair for pair in (*daemon.events, *daemon.probe_events) if pair[0] > serial]

@@ -8,12 +8,12 @@ from functools import partial
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.endpoints.containers import find_running_container, run_in_background
 from simswarm.serve.request import ApiRequest, Routes, json_response
 from simswarm.serve.streams import STDERR, STDOUT, Chunks, RawStream, frame
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
@@ -34,13 +34,13 @@ async def _create_exec(request: ApiRequest) -> Response:
     return json_response({"Id": id}, 201)
 
 
-def _find_exec(request: ApiRequest) -> Json:
+def _find_exec(request: ApiRequest) -> JsonObject:
     if request.ref not in request.daemon.execs:
         raise ApiError(404, f"No such exec instance: {request.ref}")
     return request.daemon.execs[request.ref]
 
 
-async def _inspect_exec(request: ApiRequest) -> Json:
+async def _inspect_exec(request: ApiRequest) -> JsonObject:
     instance = _find_exec(request)
     command = {"entrypoint": instance["Cmd"][0], "arguments": instance["Cmd"][1:]}
     return {
@@ -88,7 +88,7 @@ async def _discard_output(output: Chunks) -> None:
 
 async def _run_exec_command(
     request: ApiRequest,
-    instance: Json,
+    instance: JsonObject,
     container: LocalContainer,
     shell: Shell,
     stdin: asyncio.StreamReader,

@@ -19,7 +19,6 @@ from fnmatch import fnmatchcase
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, NotSimulatedError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.filters import Filters
 from simswarm.scenario.model import Event
 from simswarm.scenario.model.machines import to_image_architecture
@@ -32,13 +31,14 @@ from simswarm.serve.endpoints.pruning import (
 from simswarm.serve.request import NEVER, ApiRequest, Routes
 from simswarm.serve.streams import Chunks, Stream, encode_json_line
 from simswarm.swarm.base.errors import FailedPrecondition, NotFound, Unavailable
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.model.image_names import is_image_name, normalize_image_reference, repository
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.node_images import ImageRemoval, NodeImages
 from simswarm.worlds.sim.machine.registry import Image
 
-IMAGE_CONFIG: Json = {
+IMAGE_CONFIG: JsonObject = {
     **dict.fromkeys(("Hostname", "Domainname", "User", "Image", "WorkingDir"), ""),
     **dict.fromkeys(("AttachStdin", "AttachStdout", "AttachStderr"), False),
     **dict.fromkeys(("Tty", "OpenStdin", "StdinOnce"), False),
@@ -103,7 +103,9 @@ def _build_image_names_json(references: Sequence[str]) -> dict[str, list[str]]:
     }
 
 
-def _build_image_summary_json(request: ApiRequest, image: Image, references: Sequence[str]) -> Json:
+def _build_image_summary_json(
+    request: ApiRequest, image: Image, references: Sequence[str]
+) -> JsonObject:
     names = _build_image_names_json(references)
     if not references and request.api.requested < 43:
         names = {"RepoDigests": ["<none>@<none>"], "RepoTags": ["<none>:<none>"]}
@@ -123,7 +125,7 @@ def _build_image_summary_json(request: ApiRequest, image: Image, references: Seq
     }
 
 
-def build_image_disk_usage(request: ApiRequest) -> list[Json]:
+def build_image_disk_usage(request: ApiRequest) -> list[JsonObject]:
     """Return the node's images in the format of `docker system df`."""
     images = _get_image_store(request)
     return [
@@ -157,7 +159,7 @@ def _build_age_filter(request: ApiRequest, filters: Filters) -> Callable[[Image]
     return lambda image: start < _get_creation_time(request, image) < end
 
 
-async def _list_images(request: ApiRequest) -> list[Json]:
+async def _list_images(request: ApiRequest) -> list[JsonObject]:
     filters = request.filters(("before", "dangling", "label", "reference", "since", "until"))
     patterns = get_filter_values(filters, "reference")
     dangling = parse_bool_filter(filters, "dangling")
@@ -185,7 +187,7 @@ async def _list_images(request: ApiRequest) -> list[Json]:
     return summaries
 
 
-async def _inspect_image(request: ApiRequest) -> Json:
+async def _inspect_image(request: ApiRequest) -> JsonObject:
     image, version = _get_image_store(request).find(request.ref), request.api.requested
     if image is None:
         prefix = f"no such image: {request.ref}: " if version < 42 else ""
@@ -250,7 +252,7 @@ async def _pull_image(request: ApiRequest) -> Response:
     return Stream(progress(), "application/json")
 
 
-def _build_platforms_json(request: ApiRequest) -> list[Json]:
+def _build_platforms_json(request: ApiRequest) -> list[JsonObject]:
     """Return the platforms of an image: every image supports the platforms of all nodes.
 
     Clients copy this list into a service's placement, which excludes nodes of any other platform.
@@ -262,7 +264,7 @@ def _build_platforms_json(request: ApiRequest) -> list[Json]:
     ]
 
 
-async def _inspect_distribution(request: ApiRequest) -> Json:
+async def _inspect_distribution(request: ApiRequest) -> JsonObject:
     _check_image_name(request.ref)
     registry = request.session.world.registry
     if not registry.is_down and registry.resolve_digest(request.ref) is None:
@@ -296,7 +298,7 @@ async def _tag_image(request: ApiRequest) -> Response:
     return Response(status_code=201)
 
 
-def _remove_images(request: ApiRequest, names: Sequence[str], *, force: bool) -> list[Json]:
+def _remove_images(request: ApiRequest, names: Sequence[str], *, force: bool) -> list[JsonObject]:
     images = _get_image_store(request).copy()
     containers = _get_containers(request)
     removed: list[ImageRemoval] = []
@@ -308,11 +310,11 @@ def _remove_images(request: ApiRequest, names: Sequence[str], *, force: bool) ->
     return [{removal.kind: removal.name} for removal in removed]
 
 
-async def _remove_image(request: ApiRequest) -> list[Json]:
+async def _remove_image(request: ApiRequest) -> list[JsonObject]:
     return _remove_images(request, [request.ref], force=request.parse_bool("force"))
 
 
-async def _prune_images(request: ApiRequest) -> Json:
+async def _prune_images(request: ApiRequest) -> JsonObject:
     filters = request.filters(("dangling", "label", "label!", "until"))
     with_tagged = parse_bool_filter(filters, "dangling") is False
     matches_age = _build_age_filter(request, filters)
@@ -325,7 +327,7 @@ async def _prune_images(request: ApiRequest) -> Json:
     return {"ImagesDeleted": removed or None, "SpaceReclaimed": 0}
 
 
-async def _prune_build_cache(request: ApiRequest) -> Json:
+async def _prune_build_cache(request: ApiRequest) -> JsonObject:
     """Handle `docker builder prune` by reporting that there was no build cache to remove."""
     return {"CachesDeleted": None, "SpaceReclaimed": 0}
 

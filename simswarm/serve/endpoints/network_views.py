@@ -11,10 +11,11 @@ from ipaddress import ip_interface, ip_network
 
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, network_to_json, omit_empty
+from simswarm.docker.api.object_json import network_to_json, omit_empty
 from simswarm.docker.errors import Refusal
 from simswarm.serve.daemons import LocalContainer, NetworkSummary, make_docker_id
 from simswarm.serve.request import ApiRequest, SwarmRequest
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.networks import OVERLAY, Attachment, Driver, IpamConfig
@@ -29,7 +30,7 @@ FIRST_EPHEMERAL_PORT = 32768
 SETUP_TIME: Duration = SECOND
 """The assumed time that a node needs to create its endpoints in a new network."""
 _BRIDGE = "com.docker.network.bridge."
-_BUILT_IN: dict[str, Json] = {
+_BUILT_IN: dict[str, JsonObject] = {
     "bridge": {
         "IPAM": {"Config": [{"Subnet": "172.17.0.0/16"}]},
         "Options": {
@@ -54,7 +55,7 @@ _BUILT_IN: dict[str, Json] = {
 }
 
 
-def add_local_network(request: ApiRequest, id: str, body: Json) -> None:
+def add_local_network(request: ApiRequest, id: str, body: JsonObject) -> None:
     """Create a node-local network from a decoded `NetworkCreateRequest`."""
     switches = ("Internal", "Attachable", "Ingress", "ConfigFrom", "ConfigOnly")
     request.daemon.networks[id] = {
@@ -73,12 +74,12 @@ def add_local_network(request: ApiRequest, id: str, body: Json) -> None:
     }
 
 
-def summarize_network(network: Json) -> NetworkSummary:
+def summarize_network(network: JsonObject) -> NetworkSummary:
     """Extract the fields of a network that appear in Docker events."""
     return NetworkSummary(network["Id"], network["Name"], network["Driver"])
 
 
-def get_local_networks(request: ApiRequest) -> list[Json]:
+def get_local_networks(request: ApiRequest) -> list[JsonObject]:
     """Return the node-local networks, and create the built-in networks on first use."""
     for name, body in _BUILT_IN.items():
         id = make_docker_id(request.name, name)
@@ -92,7 +93,9 @@ def get_local_networks(request: ApiRequest) -> list[Json]:
     return [network | {"Created": request.timestamp(network["Created"])} for network in networks]
 
 
-async def list_visible_networks(request: ApiRequest, *, to_attach: bool = False) -> list[Json]:
+async def list_visible_networks(
+    request: ApiRequest, *, to_attach: bool = False
+) -> list[JsonObject]:
     """Return the local networks and the swarm networks that are visible on this node.
 
     A worker only sees the swarm networks that it participates in. With `to_attach`, all swarm
@@ -112,7 +115,7 @@ async def list_visible_networks(request: ApiRequest, *, to_attach: bool = False)
     return get_local_networks(request) + swarm_networks(request, list(by_id.values()))
 
 
-def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[Json]:
+def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[JsonObject]:
     """Convert swarm networks to JSON, omitting the predefined networks."""
     return [
         network_to_json(network)
@@ -124,7 +127,7 @@ def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[J
 
 async def find_network(
     request: ApiRequest, ref: str, scope: str = "", *, to_attach: bool = False
-) -> Json:
+) -> JsonObject:
     """Look up a network by id, name or id prefix, in that order.
 
     Raises:
@@ -150,10 +153,10 @@ async def find_network(
     raise ApiError(404, f"network {ref} not found")
 
 
-def attached_network_to_json(request: SwarmRequest, network: Network) -> Json:
+def attached_network_to_json(request: SwarmRequest, network: Network) -> JsonObject:
     """Convert a network to the JSON that appears in a task's `NetworksAttachments`."""
     spec = network.spec
-    spec_json: Json = {"Name": spec.name, "Labels": dict(spec.labels)}
+    spec_json: JsonObject = {"Name": spec.name, "Labels": dict(spec.labels)}
     spec_json["DriverConfiguration"] = _build_driver_json(spec.driver or Driver())
     plan = spec.addresses or (IpamConfig() if spec.ingress else None)
     if plan is not None and plan.subnets:
@@ -170,11 +173,11 @@ def attached_network_to_json(request: SwarmRequest, network: Network) -> Json:
     )
 
 
-def _build_driver_json(driver: Driver) -> Json:
+def _build_driver_json(driver: Driver) -> JsonObject:
     return omit_empty(Name=driver.name, Options=dict(driver.options))
 
 
-def _build_ipam_json(plan: IpamConfig | None) -> Json:
+def _build_ipam_json(plan: IpamConfig | None) -> JsonObject:
     if plan is None:
         return {}
     subnets = [
@@ -205,7 +208,7 @@ def host_ports(task: Task | None) -> list[Port]:
     ]
 
 
-def get_endpoints(request: ApiRequest, container: LocalContainer) -> dict[str, Json]:
+def get_endpoints(request: ApiRequest, container: LocalContainer) -> dict[str, JsonObject]:
     """Return a container's endpoints by network name."""
     task, endpoints = find_container_task(request, container), {}
     if task is not None and not task.networks and not container.endpoints:
@@ -223,7 +226,7 @@ def get_endpoints(request: ApiRequest, container: LocalContainer) -> dict[str, J
     return {name: item | released | {"IPPrefixLen": 0} for name, item in endpoints.items()}
 
 
-def build_endpoint_json(network_id: str, owner: str, address: str) -> Json:
+def build_endpoint_json(network_id: str, owner: str, address: str) -> JsonObject:
     """Build the JSON of a network endpoint. `address` is in CIDR notation, or empty."""
     ip, _, length = address.partition("/")
     return {
@@ -242,7 +245,9 @@ def build_endpoint_json(network_id: str, owner: str, address: str) -> Json:
     }
 
 
-def connect(request: ApiRequest, container: LocalContainer, network: Json, settings: Json) -> None:
+def connect(
+    request: ApiRequest, container: LocalContainer, network: JsonObject, settings: JsonObject
+) -> None:
     """Connect a container to a network: choose an IP address, and create the endpoint.
 
     The swarm's allocator does not track this endpoint, so overlay addresses are taken from the top
@@ -294,7 +299,7 @@ def is_gateway_in_use(request: ApiRequest) -> bool:
     )
 
 
-def find_connected_containers(request: ApiRequest, network: Json) -> Json:
+def find_connected_containers(request: ApiRequest, network: JsonObject) -> JsonObject:
     """Return this node's running containers that are connected to a network, by container id."""
     return {
         id: _build_connected_container_json(container.state.config.name, endpoint)
@@ -305,7 +310,7 @@ def find_connected_containers(request: ApiRequest, network: Json) -> Json:
     }
 
 
-def _build_connected_container_json(name: str, endpoint: Json) -> Json:
+def _build_connected_container_json(name: str, endpoint: JsonObject) -> JsonObject:
     address = endpoint["IPAddress"]
     return {
         "Name": name,
@@ -316,7 +321,7 @@ def _build_connected_container_json(name: str, endpoint: Json) -> Json:
     }
 
 
-def inspect_network(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
+def inspect_network(request: ApiRequest, network: JsonObject, *, verbose: bool) -> JsonObject:
     """Return a network's JSON with its local containers, peers and, if `verbose`, services."""
     id, name, store = network["Id"], network["Name"], request.store
     members = find_connected_containers(request, network)
@@ -354,8 +359,8 @@ def inspect_network(request: ApiRequest, network: Json, *, verbose: bool) -> Jso
     return details | omit_empty(Services=services)
 
 
-def _build_network_services_json(request: ApiRequest, store: Store, network_id: str) -> Json:
-    services: Json = {}
+def _build_network_services_json(request: ApiRequest, store: Store, network_id: str) -> JsonObject:
+    services: JsonObject = {}
     for task in store.find(Task):
         node = store.get(Node, task.node_id)
         attached = [item for item in task.networks if item.network_id == network_id]
@@ -372,7 +377,7 @@ def _build_network_services_json(request: ApiRequest, store: Store, network_id: 
 
 def _build_service_backend_json(
     request: ApiRequest, node: Node, name: str, attachment: Attachment
-) -> Json:
+) -> JsonObject:
     return {
         "Name": name,
         "EndpointID": make_docker_id(attachment.network_id, name),

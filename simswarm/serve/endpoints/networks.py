@@ -15,7 +15,6 @@ from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, NotSimulatedError
 from simswarm.docker.api.ipam import check_ipam
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.commands.network import ON_A_WORKER
 from simswarm.docker.client.dates import parse_timestamp
 from simswarm.docker.client.filters import NETWORKS, FilterPredicate, apply_filters
@@ -26,6 +25,7 @@ from simswarm.scenario.model import actions
 from simswarm.serve.endpoints import network_views as views
 from simswarm.serve.endpoints.container_views import find_container
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.networks import (
@@ -74,13 +74,13 @@ async def _list_networks(request: ApiRequest) -> object:
     return apply_filters(await views.list_visible_networks(request), request.filters(tests), tests)
 
 
-async def _inspect_network(request: ApiRequest) -> Json:
+async def _inspect_network(request: ApiRequest) -> JsonObject:
     verbose = request.parse_strict_bool("verbose")
     network = await views.find_network(request, request.ref, request.query("scope"))
     return views.inspect_network(request, network, verbose=verbose)
 
 
-def parse_network_spec(body: Json) -> NetworkSpec:
+def parse_network_spec(body: JsonObject) -> NetworkSpec:
     """Convert a decoded `NetworkCreateRequest` to a `NetworkSpec`."""
     plan, source = None, body["ConfigFrom"]["Network"]
     if (ipam := body.get("IPAM")) is not None:
@@ -102,7 +102,7 @@ def parse_network_spec(body: Json) -> NetworkSpec:
     )
 
 
-def _check_network_name(request: ApiRequest, body: Json, existing: list[Json]) -> None:
+def _check_network_name(request: ApiRequest, body: JsonObject, existing: list[JsonObject]) -> None:
     name, is_old = body["Name"], request.api.newest < 44
     taken = ApiError(409, f"network with name {name} already exists")
     if name in views.PREDEFINED and is_old:
@@ -158,7 +158,9 @@ async def _create_network(request: ApiRequest) -> Response:
     return json_response({"Id": id, "Warning": ""}, 201)
 
 
-async def _occupy_subnets(request: ApiRequest, body: Json, existing: list[Json]) -> None:
+async def _occupy_subnets(
+    request: ApiRequest, body: JsonObject, existing: list[JsonObject]
+) -> None:
     """Take a local network's explicit subnets on its node, or raise `ApiError` if one is taken.
 
     The subnets affect tasks, so the network is also created in the simulation, and recorded.
@@ -184,7 +186,7 @@ async def _run_network_command(request: ApiRequest, *words: str) -> None:
         raise ApiError(500, done.error.removeprefix(FROM_DAEMON))
 
 
-def _assign_subnet(body: Json, existing: list[Json]) -> Json:
+def _assign_subnet(body: JsonObject, existing: list[JsonObject]) -> JsonObject:
     """Assign a free subnet to a local network that has none."""
     if body["ConfigOnly"] or not body.get("EnableIPv4", True) or "Config" in body.get("IPAM", {}):
         return body
@@ -197,12 +199,12 @@ def _assign_subnet(body: Json, existing: list[Json]) -> Json:
     raise ApiError(404, f"could not find {pool} to assign to the network")
 
 
-def _collect_subnets(networks: list[Json]) -> list[IPv4Network]:
+def _collect_subnets(networks: list[JsonObject]) -> list[IPv4Network]:
     texts = (item["Subnet"] for network in networks for item in network["IPAM"]["Config"] or ())
     return [subnet for subnet in map(parse_subnet, texts) if isinstance(subnet, IPv4Network)]
 
 
-async def _delete_network(request: ApiRequest, network: Json) -> None:
+async def _delete_network(request: ApiRequest, network: JsonObject) -> None:
     name, id = network["Name"], network["Id"]
     if name in views.PREDEFINED:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be removed")
@@ -240,7 +242,7 @@ def _parse_filter_timestamp(text: str) -> Instant:
         raise ApiError(500, str(error)) from None
 
 
-async def _prune_networks(request: ApiRequest) -> Json:
+async def _prune_networks(request: ApiRequest) -> JsonObject:
     filters, deleted = request.filters(_PRUNE_FILTERS), []
     for network in apply_filters(
         await views.list_visible_networks(request), filters, _PRUNE_FILTERS
@@ -265,7 +267,7 @@ async def _connect_container(request: ApiRequest) -> None:
         request.daemon.connect(container, views.summarize_network(network), request.wall)
 
 
-def check_attachable(network: Json) -> None:
+def check_attachable(network: JsonObject) -> None:
     """Raise `ApiError` if the network is swarm-scoped and not manually attachable."""
     if network["Scope"] == "swarm" and not network["Attachable"]:
         name = network["Name"]

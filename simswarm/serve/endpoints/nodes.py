@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.docker.api.object_json import Json, node_to_json
+from simswarm.docker.api.object_json import node_to_json
 from simswarm.docker.api.service_specs import read_enum_field
 from simswarm.docker.client.filters import NODES, apply_filters
 from simswarm.serve.request import SwarmRequest, SwarmRoutes, resolve
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import Availability, NodeRole, NodeSpec
@@ -30,14 +31,16 @@ async def find_node(request: SwarmRequest, ref: str) -> tuple[Node, Sequence[Man
     return resolve("node", ref, response.nodes), response.managers
 
 
-def parse_availability(body: Json) -> Availability:
+def parse_availability(body: JsonObject) -> Availability:
     """Parse the `Availability` field of a request body; the default is active."""
     return read_enum_field(
         body, "Availability", Availability.ACTIVE, 'invalid Availability: "{}"', any_case=True
     )
 
 
-def _build_node_json(request: SwarmRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
+def _build_node_json(
+    request: SwarmRequest, node: Node, managers: Sequence[ManagerStatus]
+) -> JsonObject:
     manager = next((status for status in managers if status.node_id == node.id), None)
     data = node_to_json(node, manager, request.to_client_time)
     if node.status.address:
@@ -57,7 +60,7 @@ async def _list_nodes(request: SwarmRequest) -> object:
     )
 
 
-async def _inspect_node(request: SwarmRequest) -> Json:
+async def _inspect_node(request: SwarmRequest) -> JsonObject:
     return _build_node_json(request, *await find_node(request, request.ref))
 
 

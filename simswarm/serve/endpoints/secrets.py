@@ -7,7 +7,7 @@ from functools import partial
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import to_api_error
-from simswarm.docker.api.object_json import Json, secret_or_config_to_json
+from simswarm.docker.api.object_json import secret_or_config_to_json
 from simswarm.docker.client.filters import SECRETS_AND_CONFIGS, apply_filters
 from simswarm.docker.errors import format_rpc_error
 from simswarm.serve.request import (
@@ -16,6 +16,7 @@ from simswarm.serve.request import (
     json_response,
     resolve,
 )
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.model.objects import SecretOrConfig
@@ -30,7 +31,7 @@ async def _fetch_secrets_or_configs(
     return response.secrets_and_configs
 
 
-def _build_secret_or_config_json(request: SwarmRequest, item: SecretOrConfig) -> Json:
+def _build_secret_or_config_json(request: SwarmRequest, item: SecretOrConfig) -> JsonObject:
     spec = replace(item.spec, data=request.state.unmask_payload(item.spec.data))
     return secret_or_config_to_json(replace(item, spec=spec)) | request.metadata(item)
 
@@ -63,7 +64,7 @@ async def _list_secrets_or_configs(kind: SecretOrConfigKind, request: SwarmReque
     return apply_filters(items, tuple(pair for pair in filters if pair[0] == "label"), tests)
 
 
-async def _inspect_secret_or_config(kind: SecretOrConfigKind, request: SwarmRequest) -> Json:
+async def _inspect_secret_or_config(kind: SecretOrConfigKind, request: SwarmRequest) -> JsonObject:
     return _build_secret_or_config_json(
         request, resolve(kind, request.ref, await _fetch_secrets_or_configs(kind, request))
     )

@@ -12,7 +12,7 @@ from starlette.responses import Response
 
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, to_api_error
-from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.object_json import omit_empty
 from simswarm.docker.api.service_json import port_to_json, service_to_json, task_to_json
 from simswarm.docker.api.service_specs import (
     convert_service_spec,
@@ -37,6 +37,7 @@ from simswarm.serve.request import (
     json_response,
     resolve,
 )
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import is_dirty
 from simswarm.swarm.model.image_names import is_image_name, normalize_image_reference
@@ -63,7 +64,7 @@ async def find_task(request: SwarmRequest) -> Task:
 
 def _build_service_json(
     request: SwarmRequest, service: Service, tasks: Sequence[Task] | None = None
-) -> Json:
+) -> JsonObject:
     data = service_to_json(service, tasks=tasks) | request.metadata(service)
     versions = {"Spec": service.spec_version, "PreviousSpec": service.previous_spec_version}
     for key, version in versions.items():
@@ -90,7 +91,7 @@ async def _list_services(request: SwarmRequest) -> object:
     return apply_filters(data, filters, _SERVICE_FILTERS)
 
 
-async def _inspect_service(request: SwarmRequest) -> Json:
+async def _inspect_service(request: SwarmRequest) -> JsonObject:
     inserts_defaults = request.parse_strict_bool("insertDefaults")
     data = _build_service_json(request, await find_service(request, request.ref))
     if inserts_defaults:
@@ -114,7 +115,9 @@ async def _resolve_network_id(request: SwarmRequest, ref: str) -> str:
     raise ApiError(500, missing)
 
 
-async def _prepare_service_spec(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
+async def _prepare_service_spec(
+    request: SwarmRequest, body: JsonObject
+) -> tuple[ServiceSpec, list[str]]:
     """Convert a request body to a service spec; return the spec and any warnings.
 
     Network names are resolved to ids. Before API 1.30, the image is also pinned to a digest.
@@ -134,7 +137,7 @@ async def _prepare_service_spec(request: SwarmRequest, body: Json) -> tuple[Serv
     return convert_service_spec(body), warnings
 
 
-async def _store_submitted_spec(request: SwarmRequest, service: Service, body: Json) -> None:
+async def _store_submitted_spec(request: SwarmRequest, service: Service, body: JsonObject) -> None:
     """Store a spec exactly as the client sent it, and periodically prune unreferenced specs."""
     state = request.state
     if len(state.specs) >= state.prune_specs_at:
@@ -165,7 +168,7 @@ async def _create_service(request: SwarmRequest) -> Response:
     return json_response({"ID": created.service.id, **warning_fields}, 201)
 
 
-async def _update_service(request: SwarmRequest) -> Json:
+async def _update_service(request: SwarmRequest) -> JsonObject:
     body, version = request.body("swarm.ServiceSpec"), request.parse_object_version("service")
     spec, warnings = await _prepare_service_spec(request, body)
     service = await find_service(request, request.ref)
@@ -206,7 +209,7 @@ async def _remove_service(request: SwarmRequest) -> None:
 # ── tasks ────────────────────────────────────────────────────────────────────────────────────
 
 
-async def _tasks_to_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[Json]:
+async def _tasks_to_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[JsonObject]:
     used = {attachment.network_id for task in tasks for attachment in task.networks}
     all_networks = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
     networks = {
@@ -222,13 +225,15 @@ async def _tasks_to_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[J
     ]
 
 
-def _get_submitted_spec(request: SwarmRequest, task: Task) -> Json | None:
+def _get_submitted_spec(request: SwarmRequest, task: Task) -> JsonObject | None:
     """Return a task's spec as the client sent it, or None if the spec came from the scenario."""
     sent = request.state.specs.get((task.service_id, task.spec_version))
     return sent and {key: item for key, item in sent["TaskTemplate"].items() if key != "Runtime"}
 
 
-def _build_task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: Json) -> Json:
+def _build_task_json(
+    request: SwarmRequest, task: Task, spec: JsonObject | None, networks: JsonObject
+) -> JsonObject:
     data = task_to_json(task, spec, request.to_client_time)
     if task.status.state < TaskState.STARTING:
         data["Status"].pop("ContainerStatus", None)
@@ -288,7 +293,7 @@ async def _select_up_to_date_tasks(request: SwarmRequest, tasks: Sequence[Task])
     ]
 
 
-async def _inspect_task(request: SwarmRequest) -> Json:
+async def _inspect_task(request: SwarmRequest) -> JsonObject:
     return (await _tasks_to_json(request, [await find_task(request)]))[0]
 
 

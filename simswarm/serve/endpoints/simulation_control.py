@@ -12,7 +12,6 @@ import msgspec
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
@@ -28,6 +27,7 @@ from simswarm.serve.request import ApiRequest, Routes
 from simswarm.serve.session import MAX, Session, parse_speed
 from simswarm.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.serve.timestamps import Timestamps
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration, parse_duration
 from simswarm.swarm.base.trace_schema import match_kinds
 
@@ -45,7 +45,7 @@ def list_violations(session: Session) -> list[str]:
     ]
 
 
-async def _get_simulation_status(request: ApiRequest) -> Json:
+async def _get_simulation_status(request: ApiRequest) -> JsonObject:
     session = request.session
     simulation = session.runner.simulation
     return {
@@ -61,7 +61,7 @@ async def _get_simulation_status(request: ApiRequest) -> Json:
     }
 
 
-def _parse_body(request: ApiRequest, example: str) -> Json:
+def _parse_body(request: ApiRequest, example: str) -> JsonObject:
     """Parse the request body as a JSON or YAML mapping; `example` is used in the error."""
     data = Document(request.content.decode(errors="replace").strip() or "{}", "request").data
     if not isinstance(data, dict):
@@ -102,7 +102,7 @@ async def advance_until_converged(session: Session, timeout: Duration) -> None:
         raise ApiError(409, error.message) from None
 
 
-async def _advance_clock(request: ApiRequest) -> Json:
+async def _advance_clock(request: ApiRequest) -> JsonObject:
     example = "{by: 30s}, {until: 5m} or {until: converged}"
     session = request.session
     match dict(request.http.query_params) | _parse_body(request, example):
@@ -118,7 +118,7 @@ async def _advance_clock(request: ApiRequest) -> Json:
     return await _get_simulation_status(request)
 
 
-async def _set_speed(request: ApiRequest) -> Json:
+async def _set_speed(request: ApiRequest) -> JsonObject:
     parameters = dict(request.http.query_params) | _parse_body(request, "{speed: 0}")
     if parameters.keys() != {"speed"}:
         raise ApiError(400, "expected {speed: 0}, {speed: 10} or {speed: max}")
@@ -129,7 +129,7 @@ async def _set_speed(request: ApiRequest) -> Json:
     return await _get_simulation_status(request)
 
 
-async def _backdate_timestamps(request: ApiRequest) -> Json:
+async def _backdate_timestamps(request: ApiRequest) -> JsonObject:
     session = request.session
     if session.timestamps.is_used:
         raise ApiError(
@@ -141,7 +141,7 @@ async def _backdate_timestamps(request: ApiRequest) -> Json:
     return await _get_simulation_status(request)
 
 
-def parse_event(session: Session, body: Json) -> Event:
+def parse_event(session: Session, body: JsonObject) -> Event:
     """Parse and validate an injected event.
 
     The event is loaded as the last event of a synthetic scenario, whose earlier events declare the
@@ -158,7 +158,7 @@ def parse_event(session: Session, body: Json) -> Event:
         raise ApiError(400, f"the id '{body['id']}' is already used by a pending event")
     # A pending event is recorded only once it fires, so `heal` must not refer to it until then.
     ids = session.recorder.event_ids + ([] if "heal" in body else waiting)
-    earlier: list[Json] = [{"id": id, "note": "earlier"} for id in ids]
+    earlier: list[JsonObject] = [{"id": id, "note": "earlier"} for id in ids]
     scenario = session.recorder.base_scenario
     if "when" in body:
         services = session.runner.state.committed.services.values()
@@ -261,18 +261,18 @@ async def inject_event(session: Session, event: Event) -> list[str]:
     return warnings
 
 
-async def _inject_request_body(request: ApiRequest) -> Json:
+async def _inject_request_body(request: ApiRequest) -> JsonObject:
     session, body = request.session, _parse_body(request, "{crash: leader, for: 30s}")
     warnings = await inject_event(session, parse_event(session, body))
     return await _get_simulation_status(request) | {"warnings": warnings}
 
 
-async def _list_faults(request: ApiRequest) -> list[Json]:
+async def _list_faults(request: ApiRequest) -> list[JsonObject]:
     active = request.engines.faults.active
     return [msgspec.to_builtins(fault.fault) | {"hits": fault.hits} for fault in active]
 
 
-async def _add_fault(request: ApiRequest) -> list[Json]:
+async def _add_fault(request: ApiRequest) -> list[JsonObject]:
     body = _parse_body(request, "{kind: error, path: /nodes, status: 500}")
     request.engines.faults.add(parse_fault(body, request.engines.hosts))
     return await _list_faults(request)

@@ -10,16 +10,12 @@ from ipaddress import IPv4Network
 from simswarm.docker.addresses import AddressOptions, Endpoint, format_join_refusal
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, to_api_error
-from simswarm.docker.api.object_json import (
-    Json,
-    cluster_spec_to_json,
-    omit_empty,
-    tls_info_to_json,
-)
+from simswarm.docker.api.object_json import cluster_spec_to_json, omit_empty, tls_info_to_json
 from simswarm.docker.client import Conversation, Done, NodeChange, operations
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.serve.endpoints.nodes import parse_availability
 from simswarm.serve.request import NEVER, ApiRequest, Routes
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.cluster import validate_cluster
 from simswarm.swarm.model.defaults import ADDRESS_POOL
@@ -60,7 +56,7 @@ _UNKNOWN_CLUSTER = {
 }
 
 
-async def swarm_info(request: ApiRequest) -> Json:
+async def swarm_info(request: ApiRequest) -> JsonObject:
     """Return the `Swarm` section of the `/info` response."""
     end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it responds
     end = end if request.may_take_time else 0
@@ -72,7 +68,7 @@ async def swarm_info(request: ApiRequest) -> Json:
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
-    info: Json = {
+    info: JsonObject = {
         "NodeID": local_info.node_id,
         "NodeAddr": request.address(request.name) if local_info.bound else "",
         "LocalNodeState": local_info.state,
@@ -99,7 +95,7 @@ async def _fetch_cluster(request: ApiRequest) -> Cluster:
     return (await request.ask(control.GetCluster(), control.ClusterResult)).cluster
 
 
-def _build_cluster_json(request: ApiRequest, cluster: Cluster) -> Json:
+def _build_cluster_json(request: ApiRequest, cluster: Cluster) -> JsonObject:
     root, spec = cluster.root_ca, cluster_spec_to_json(cluster.spec)
     assert root is not None, "expected the swarm to have a root CA"
     extras = request.engines.state.extras.get(cluster.id, {})
@@ -123,14 +119,14 @@ def _build_cluster_json(request: ApiRequest, cluster: Cluster) -> Json:
     }
 
 
-async def _inspect_swarm(request: ApiRequest) -> Json:
+async def _inspect_swarm(request: ApiRequest) -> JsonObject:
     cluster = await _fetch_cluster(request)
     assert cluster.root_ca is not None
     tokens = {"Worker": cluster.root_ca.worker_token, "Manager": cluster.root_ca.manager_token}
     return _build_cluster_json(request, cluster) | {"JoinTokens": tokens}
 
 
-def _merge_cluster_spec(base: ClusterSpec, body: Json) -> ClusterSpec:
+def _merge_cluster_spec(base: ClusterSpec, body: JsonObject) -> ClusterSpec:
     """Return a copy of `base` that is updated with the settings in a request body."""
     if body.get("Name", base.name) != base.name:
         raise ApiError(400, f'swarm spec must be named "{base.name}"')
@@ -159,7 +155,7 @@ def _merge_cluster_spec(base: ClusterSpec, body: Json) -> ClusterSpec:
     )
 
 
-def _extract_unsimulated_settings(body: Json) -> Json:
+def _extract_unsimulated_settings(body: JsonObject) -> JsonObject:
     """Extract the settings that are reported to clients but have no effect on the simulation."""
     ticks = {key: body["Raft"][key] for key in ("ElectionTick", "HeartbeatTick")}
     return {"Labels": body["Labels"], **ticks}
@@ -190,7 +186,7 @@ async def _update_swarm(request: ApiRequest) -> None:
 # ── creating, joining, leaving ───────────────────────────────────────────────────────────────
 
 
-def _resolve_advertise_address(request: ApiRequest, body: Json) -> Endpoint:
+def _resolve_advertise_address(request: ApiRequest, body: JsonObject) -> Endpoint:
     """Return the address and port to advertise. A simulated node accepts any IP address."""
     if not body["ListenAddr"]:
         raise ApiError(400, 'invalid ListenAddr "": invalid empty address')
@@ -207,7 +203,7 @@ def _check_not_in_swarm(request: ApiRequest) -> None:
         raise ApiError(503, refusals.IN_A_SWARM_TEXT)
 
 
-def _build_initial_spec(request: ApiRequest, body: Json) -> ClusterSpec:
+def _build_initial_spec(request: ApiRequest, body: JsonObject) -> ClusterSpec:
     """Build and validate the initial cluster spec from a `swarm init` request."""
     spec = _merge_cluster_spec(request.host.config.cluster, body["Spec"])
     size = body.get("SubnetSize", spec.subnet_size)
@@ -255,7 +251,7 @@ async def _init_swarm(request: ApiRequest) -> str:
     return node_id
 
 
-async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
+async def _force_new_cluster(request: ApiRequest, body: JsonObject) -> str:
     """Form a new single-manager cluster, and merge the request's settings into the swarm's spec.
 
     As in Docker, the address pools, the data path port and the node's availability are unchanged.
@@ -317,7 +313,7 @@ async def _run_client_operation(request: ApiRequest, conversation: Conversation)
         raise to_api_error(step.error)
 
 
-async def _get_unlock_key(request: ApiRequest) -> Json:
+async def _get_unlock_key(request: ApiRequest) -> JsonObject:
     return {"UnlockKey": (await request.ask(control.GetUnlockKey(), control.UnlockKey)).key}
 
 

@@ -9,7 +9,7 @@ from starlette.responses import PlainTextResponse, Response
 
 from simswarm import __version__
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json, generic_resource_to_json
+from simswarm.docker.api.object_json import generic_resource_to_json
 from simswarm.scenario.model.machines import to_image_architecture
 from simswarm.serve.daemons import make_docker_id
 from simswarm.serve.endpoints.container_views import build_container_summary
@@ -17,9 +17,10 @@ from simswarm.serve.endpoints.images import build_image_disk_usage
 from simswarm.serve.endpoints.swarm import swarm_info
 from simswarm.serve.endpoints.volumes import build_volume_disk_usage
 from simswarm.serve.request import ApiRequest, Routes
+from simswarm.swarm.base.json_types import JsonObject
 
 _KERNEL = "simulated"
-_CONSTANT_INFO: Json = {
+_CONSTANT_INFO: JsonObject = {
     **dict.fromkeys(("MemoryLimit", "SwapLimit", "KernelMemory", "KernelMemoryTCP"), True),
     **dict.fromkeys(("CpuCfsPeriod", "CpuCfsQuota", "CPUShares", "CPUSet", "PidsLimit"), True),
     **dict.fromkeys(("IPv4Forwarding", "BridgeNfIptables", "BridgeNfIp6tables"), True),
@@ -71,7 +72,7 @@ async def _ping(request: ApiRequest) -> Response:
     return PlainTextResponse("OK" if request.http.method == "GET" else "", headers=headers)
 
 
-async def _get_version(request: ApiRequest) -> Json:
+async def _get_version(request: ApiRequest) -> JsonObject:
     details = {
         "ApiVersion": f"1.{request.api.newest}",
         "MinAPIVersion": f"1.{request.api.oldest}",
@@ -91,7 +92,7 @@ async def _get_version(request: ApiRequest) -> Json:
     }
 
 
-def _build_version_specific_info(request: ApiRequest) -> Json:
+def _build_version_specific_info(request: ApiRequest) -> JsonObject:
     """Return the fields of `/info` whose values depend on the Docker Engine version."""
     id, runtimes = make_docker_id(request.name), ["io.containerd.runc.v2", "runc"]
     is_old = request.api.newest < 42
@@ -105,7 +106,7 @@ def _build_version_specific_info(request: ApiRequest) -> Json:
     }
 
 
-async def _get_info(request: ApiRequest) -> Json:
+async def _get_info(request: ApiRequest) -> JsonObject:
     swarm = await swarm_info(request)
     machine, containers = request.host.config.description, request.daemon.containers.values()
     running = sum(container.state.running for container in containers)
@@ -133,7 +134,7 @@ async def _get_info(request: ApiRequest) -> Json:
     }
 
 
-async def _get_disk_usage(request: ApiRequest) -> Json:
+async def _get_disk_usage(request: ApiRequest) -> JsonObject:
     return {
         "LayersSize": 0,
         "Images": build_image_disk_usage(request),
@@ -147,7 +148,7 @@ async def _get_disk_usage(request: ApiRequest) -> Json:
     }
 
 
-async def _list_plugins(request: ApiRequest) -> list[Json]:
+async def _list_plugins(request: ApiRequest) -> list[JsonObject]:
     return []
 
 

@@ -10,10 +10,10 @@ import re
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.runner.state.local_volumes import local_volume_to_json
 from simswarm.serve.endpoints.pruning import get_filter_values, has_labels, parse_bool_filter
 from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.worlds.sim.machine.volumes import ANONYMOUS_LABEL, LocalVolume, get_mounted_volumes
 
 _NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
@@ -25,7 +25,7 @@ def _find_containers_using(request: ApiRequest, name: str) -> list[str]:
     return [id for id, container in containers if name in get_mounted_volumes(container.state)]
 
 
-def build_volume_disk_usage(request: ApiRequest) -> list[Json]:
+def build_volume_disk_usage(request: ApiRequest) -> list[JsonObject]:
     """Return the node's volumes in the format of `docker system df`."""
     return [
         local_volume_to_json(volume, request.timestamp)
@@ -34,7 +34,7 @@ def build_volume_disk_usage(request: ApiRequest) -> list[Json]:
     ]
 
 
-async def _list_volumes(request: ApiRequest) -> Json:
+async def _list_volumes(request: ApiRequest) -> JsonObject:
     filters = request.filters(("dangling", "driver", "label", "name"), 400)
     dangling = parse_bool_filter(filters, "dangling")
     names, drivers = get_filter_values(filters, "name"), get_filter_values(filters, "driver")
@@ -55,7 +55,7 @@ def _find_volume(request: ApiRequest) -> LocalVolume:
     return request.daemon.volumes[request.ref]
 
 
-async def _inspect_volume(request: ApiRequest) -> Json:
+async def _inspect_volume(request: ApiRequest) -> JsonObject:
     return local_volume_to_json(_find_volume(request), request.timestamp)
 
 
@@ -86,7 +86,7 @@ async def _remove_volume(request: ApiRequest) -> Response:
     return Response(status_code=204)
 
 
-async def _prune_volumes(request: ApiRequest) -> Json:
+async def _prune_volumes(request: ApiRequest) -> JsonObject:
     """Remove unused volumes; since API 1.42 only anonymous ones, unless the filter `all` is set."""
     filters = request.filters(("all", "label", "label!"), 400)
     if request.api.requested >= 42 and not parse_bool_filter(filters, "all"):

@@ -27,7 +27,7 @@ from simswarm.swarm.base.engine import (
     ContainerConfig,
     ContainerFile,
     ContainerMount,
-    Outcome,
+    EngineOutcome,
     VolumeOperation,
 )
 from simswarm.swarm.base.entropy import combine_ids
@@ -357,7 +357,7 @@ class NodeVolumes:
     def _is_mounted(self, id: str) -> bool:
         return id in self._mounted and isinstance(self._assignments[id], AssignVolume)
 
-    def on_result(self, id: int, outcome: Outcome) -> None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> None:
         self._volume_queue.on_result(id, outcome)
 
     def on_timer(self, name: str) -> None:

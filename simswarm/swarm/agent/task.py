@@ -49,8 +49,8 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
-    Outcome,
     PullImage,
     RemoveContainer,
     StartContainer,
@@ -304,7 +304,7 @@ class TaskManager:
             self._is_out_of_dns = at_once
             self._resume_task()
 
-    def on_outcome(self, outcome: Outcome) -> None:
+    def on_outcome(self, outcome: EngineOutcome) -> None:
         """Handle the outcome of the in-flight engine command."""
         command, self._pending_command, self._pending_command_id = self._pending_command, None, 0
         if isinstance(outcome, Failed) and outcome.temporary and not isinstance(command, PullImage):
@@ -497,7 +497,7 @@ class TaskManager:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_created(self, outcome: Outcome) -> None:
+    def _on_created(self, outcome: EngineOutcome) -> None:
         if isinstance(outcome, Done):
             self._container, self._container_exists, self._stopped = outcome.container, True, True
         elif not self._is_terminating():
@@ -506,7 +506,7 @@ class TaskManager:
                 missing = self._pull_error or missing
             self._fail_task(missing if outcome.missing else outcome.error)
 
-    def _on_started(self, outcome: Outcome) -> None:
+    def _on_started(self, outcome: EngineOutcome) -> None:
         if isinstance(outcome, Done):
             self._pid = outcome.pid
             if not self._is_terminating():
@@ -521,7 +521,7 @@ class TaskManager:
             if not self._is_terminating():
                 self._fail_task(f"starting container failed: {outcome.error}", outcome.exit_code)
 
-    def _on_stopped(self, outcome: Outcome) -> None:
+    def _on_stopped(self, outcome: EngineOutcome) -> None:
         self._stopped = True
         if self._removing:
             return

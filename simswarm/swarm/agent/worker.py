@@ -41,8 +41,8 @@ from simswarm.swarm.base.engine import (
     ContainerUnhealthy,
     Done,
     EngineCommand,
+    EngineOutcome,
     ListContainers,
-    Outcome,
     PullImage,
     RemoveContainer,
 )
@@ -183,7 +183,7 @@ class Worker:
             self._drop_task(task_id, at_once=True)
         self.assign(Assignments("", AssignmentsKind.COMPLETE, "", "", ()))
 
-    def on_result(self, id: int, outcome: Outcome) -> None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> None:
         if id == self._list_command:
             self._on_container_list(outcome)
             return
@@ -299,7 +299,7 @@ class Worker:
 
     # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
-    def _on_container_list(self, outcome: Outcome) -> None:
+    def _on_container_list(self, outcome: EngineOutcome) -> None:
         if not isinstance(outcome, Done):
             self._list_command = 0
             self._out.set_timer(LIST_TIMER, TASK_RETRY_DELAY)

@@ -27,7 +27,12 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
-from simswarm.swarm.base.engine import ContainerEventPayload, EngineCommand, LocalSubnets, Outcome
+from simswarm.swarm.base.engine import (
+    ContainerEventPayload,
+    EngineCommand,
+    EngineOutcome,
+    LocalSubnets,
+)
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.values import Value
 
@@ -137,7 +142,7 @@ class EngineResult(Value, frozen=True, tag="engine-result"):
     """An input event with the result of a command sent to the container engine."""
 
     id: int
-    outcome: Outcome
+    outcome: EngineOutcome
     owner: str = ""
     """The name of the component that requested the command."""
 

@@ -1,7 +1,8 @@
 """The commands to a container engine, and their results and events.
 
-The simulated engine and Docker's use the same commands. Each command ends with one `Outcome`. Later
-events of a container, and the lines of its log, arrive as `ContainerEventPayload`.
+The simulated engine and Docker's use the same commands. Each command ends with one
+`EngineOutcome`. Later events of a container, and the lines of its log, arrive as
+`ContainerEventPayload`.
 
 Invariants:
     I1. Commands for one task run in the order given. Reading a log and calling a plugin run
@@ -351,7 +352,7 @@ class Failed(Value, frozen=True, tag=2):
     missing: bool = False
 
 
-Outcome = Done | Failed
+EngineOutcome = Done | Failed
 
 
 class ContainerDied(ContainerRef, frozen=True, tag=1):

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from simswarm.swarm.base.effects import Outbox, TimerKey
-from simswarm.swarm.base.engine import CallVolumePlugin, Failed, Outcome
+from simswarm.swarm.base.engine import CallVolumePlugin, EngineOutcome, Failed
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration
 
 TIME_LIMIT: Duration = 15 * SECOND
@@ -35,7 +35,7 @@ TIMEOUT_ERROR = "context deadline exceeded"
 _LIMIT = "limit"
 _RETRY = "retry/"
 
-PluginResult = tuple[CallVolumePlugin, Outcome]
+PluginResult = tuple[CallVolumePlugin, EngineOutcome]
 
 
 class VolumeClient(Protocol):
@@ -86,7 +86,7 @@ class VolumeQueue:
             self._schedule_volume(id, self._failed_attempts + 1)
         self._process_next_volume()
 
-    def on_result(self, id: int, outcome: Outcome) -> None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> None:
         """Handle the result of a plugin call, and start the next call."""
         if id == self._command:
             self._command = 0
@@ -110,7 +110,9 @@ class VolumeQueue:
             self._due[id] = failed_attempts
             self._process_next_volume()
 
-    def observe(self, command: CallVolumePlugin, outcome: Outcome, node_name: str | None) -> str:
+    def observe(
+        self, command: CallVolumePlugin, outcome: EngineOutcome, node_name: str | None
+    ) -> str:
         """Record a plugin's result in the trace. Return its error message, or "" on success."""
         error = outcome.error if isinstance(outcome, Failed) else ""
         self._out.observe(

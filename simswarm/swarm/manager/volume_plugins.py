@@ -25,14 +25,19 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from simswarm.swarm.base.engine import CallVolumePlugin, Done, Failed, Outcome, VolumeOperation
+from simswarm.swarm.base.engine import (
+    CallVolumePlugin,
+    Done,
+    EngineOutcome,
+    Failed,
+    VolumeOperation,
+)
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership
 from simswarm.swarm.model.objects import Node, Volume
 from simswarm.swarm.model.volumes import Publication, PublishState, VolumeInfo
-from simswarm.swarm.store import Change, Deleted, Tx, Write
-from simswarm.swarm.store import Outcome as WriteOutcome
+from simswarm.swarm.store import Change, Deleted, Outcome, Tx, Write
 
 
 class PluginResultsWrite(Value, frozen=True):
@@ -83,7 +88,7 @@ class VolumePlugins(ControlLoop):
         """Retry a failed plugin command, or time out a pending command."""
         self._volume_queue.on_timer(name)
 
-    def on_result(self, id: int, outcome: Outcome) -> None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> None:
         self._volume_queue.on_result(id, outcome)
 
     def stop(self) -> None:
@@ -114,7 +119,7 @@ class VolumePlugins(ControlLoop):
             self._volume_queue.observe(command, outcome, name)
         self._store.update(PluginResultsWrite(id, results), self)
 
-    def on_outcome(self, write: Write, outcome: WriteOutcome) -> None:
+    def on_outcome(self, write: Write, outcome: Outcome) -> None:
         """Continue with the next volume after the plugin's results were committed or refused."""
         assert isinstance(write, PluginResultsWrite)
         failed = any(isinstance(result, Failed) for _, result in write.results)
@@ -127,7 +132,9 @@ _COMMANDS: Mapping[PublishState, VolumeOperation] = {
 }
 
 
-def _apply_publish_result(volume: Volume, command: CallVolumePlugin, outcome: Outcome) -> Volume:
+def _apply_publish_result(
+    volume: Volume, command: CallVolumePlugin, outcome: EngineOutcome
+) -> Volume:
     """Return the volume after a plugin has tried to publish or unpublish it."""
     target = volume.find_publication(command.node)
     if target is None or _COMMANDS.get(target.state) != command.operation:

@@ -49,11 +49,11 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
     HealthCheck,
     ListContainers,
     LogLine,
-    Outcome,
     PullImage,
     ReadLog,
     RemoveContainer,
@@ -178,7 +178,7 @@ class DockerEngine(QueuedEngine):
         self._files = MemoryFiles(swarm, node)
         self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
         self._stream: _EventStream | None = None
-        self._starting: dict[str, asyncio.Future[Outcome]] = {}
+        self._starting: dict[str, asyncio.Future[EngineOutcome]] = {}
         self._containers_with_reported_exit: set[str] = set()
         self._cpus: int = 0
         self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = (
@@ -215,7 +215,7 @@ class DockerEngine(QueuedEngine):
             self._stream.end()
         self._pool.shutdown(wait=False, cancel_futures=True)
 
-    async def run(self, command: EngineCommand) -> Outcome:
+    async def run(self, command: EngineCommand) -> EngineOutcome:
         try:
             match command:
                 case PullImage(image):
@@ -245,14 +245,14 @@ class DockerEngine(QueuedEngine):
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
-    async def _pull_image(self, image: str) -> Outcome:
+    async def _pull_image(self, image: str) -> EngineOutcome:
         try:
             await self._call_in_thread(self._client.inspect_image, image)
         except errors.ImageNotFound:
             return Failed(f"No such image: {image}", missing=True)
         return Done()
 
-    async def _create_container(self, config: ContainerConfig) -> Outcome:
+    async def _create_container(self, config: ContainerConfig) -> EngineOutcome:
         requested = privileges(config.options, config.mounts)
         if requested and not self._allows_privileges:
             return Failed(
@@ -305,7 +305,7 @@ class DockerEngine(QueuedEngine):
 
     async def _adopt_existing_container(
         self, config: ContainerConfig, error: errors.APIError
-    ) -> Outcome:
+    ) -> EngineOutcome:
         """Resolve a name conflict: reuse the container if it belongs to this task, otherwise fail.
 
         Such a container exists if the node crashed after creating it, but before recording that.
@@ -319,7 +319,7 @@ class DockerEngine(QueuedEngine):
 
     async def _start_container(
         self, container: str, task: str, files: tuple[ContainerFile, ...]
-    ) -> Outcome:
+    ) -> EngineOutcome:
         before = await self._inspect_container_state(container)
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
@@ -331,7 +331,7 @@ class DockerEngine(QueuedEngine):
                 return Failed(f"can't write the container's secrets and configs: {error}")
             networks = await self._networks_of(task)
             await self._call_in_thread(networks.connect_remaining_networks, self._client, container)
-        health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
+        health_result: asyncio.Future[EngineOutcome] = asyncio.get_running_loop().create_future()
         self._starting[container] = health_result
         try:
             try:
@@ -354,11 +354,11 @@ class DockerEngine(QueuedEngine):
         state: dict[str, Any] = details["State"]
         return state
 
-    async def _build_start_failure(self, container: str, error: errors.APIError) -> Outcome:
+    async def _build_start_failure(self, container: str, error: errors.APIError) -> EngineOutcome:
         state = await self._inspect_container_state(container)
         return Failed(_format_engine_error(error), exit_code=state["ExitCode"])
 
-    async def _stop_container(self, container: str, task: str, grace: Duration) -> Outcome:
+    async def _stop_container(self, container: str, task: str, grace: Duration) -> EngineOutcome:
         seconds = -(-grace // SECOND)
         await self._call_in_thread(self._client.stop, container, timeout=seconds)
         if container not in self._containers_with_reported_exit:
@@ -368,7 +368,7 @@ class DockerEngine(QueuedEngine):
                 self._report_exit(container, task, state["ExitCode"])
         return Done(container=container)
 
-    async def _remove_container(self, container: str, task: str) -> Outcome:
+    async def _remove_container(self, container: str, task: str) -> EngineOutcome:
         try:
             await self._call_in_thread(self._client.remove_container, container, v=True, force=True)
         except errors.APIError as error:
@@ -377,7 +377,7 @@ class DockerEngine(QueuedEngine):
         self._files.delete(task)
         return Done(container=container)
 
-    async def _list_containers(self) -> Outcome:
+    async def _list_containers(self) -> EngineOutcome:
         filters = build_label_filter(self._swarm, self._node)
         listed = await self._call_in_thread(self._client.containers, all=True, filters=filters)
         infos = []
@@ -426,7 +426,7 @@ class DockerEngine(QueuedEngine):
             self._containers_with_reported_exit.add(container)
             self.report_event(ContainerDied(container, task, exit_code))
 
-    def _resolve_pending_start(self, container: str, outcome: Outcome) -> None:
+    def _resolve_pending_start(self, container: str, outcome: EngineOutcome) -> None:
         health_result = self._starting.get(container)
         if health_result is not None and not health_result.done():
             health_result.set_result(outcome)

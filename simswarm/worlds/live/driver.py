@@ -54,7 +54,7 @@ from simswarm.swarm.base.effects import (
     Write,
     Written,
 )
-from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, Outcome
+from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, EngineOutcome
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Now
 from simswarm.swarm.model.config import NodeConfig
@@ -211,7 +211,7 @@ class Driver:
             route = {"source": source, "target": target, "message": message}
             self.observe(kind, **route, size=len(frame), why=reason, id=None, summary=summary)
 
-    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+    def on_engine_result(self, id: int, outcome: EngineOutcome) -> None:
         """Deliver the outcome of a container engine command to the node."""
         self._enqueue_input(EngineResult(id, outcome, self._commands.pop(id, "")))
 

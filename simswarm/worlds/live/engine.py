@@ -30,10 +30,10 @@ from simswarm.swarm.base.engine import (
     ContainerLogBatch,
     CreateContainer,
     EngineCommand,
+    EngineOutcome,
     Failed,
     HealthCheck,
     ListContainers,
-    Outcome,
     PullImage,
     ReadLog,
     RemoveContainer,
@@ -72,7 +72,7 @@ class Engine(Protocol):
 class _RunningCommand(NamedTuple):
     id: int
     command: EngineCommand
-    work: asyncio.Task[Outcome]
+    work: asyncio.Task[EngineOutcome]
 
 
 class QueuedEngine:
@@ -90,7 +90,7 @@ class QueuedEngine:
     async def open(self, sink: EngineSink) -> None:
         self.sink = sink
 
-    async def run(self, command: EngineCommand) -> Outcome:
+    async def run(self, command: EngineCommand) -> EngineOutcome:
         """Execute one command. If cancelled, return only after its API call has finished."""
         raise NotImplementedError
 
@@ -136,7 +136,7 @@ class QueuedEngine:
         finally:
             del self._queues[task], self._workers[task]
 
-    async def _run_with_deadline(self, command: EngineCommand) -> Outcome:
+    async def _run_with_deadline(self, command: EngineCommand) -> EngineOutcome:
         limit = self._compute_timeout(command)
         try:
             async with asyncio.timeout(None if limit is None else limit / SECOND):

@@ -18,7 +18,7 @@ from datetime import datetime
 from heapq import merge
 from typing import Any
 
-from simswarm.swarm.base.engine import ContainerLogBatch, Done, LogLine, Outcome, ReadLog
+from simswarm.swarm.base.engine import ContainerLogBatch, Done, EngineOutcome, LogLine, ReadLog
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
 
@@ -32,7 +32,7 @@ Fetch = Callable[[ReadLog], Awaitable[tuple[list[LogLine], bool]]]
 
 async def read_log(
     command: ReadLog, fetch: Fetch, report: Callable[[ContainerLogBatch], None]
-) -> Outcome:
+) -> EngineOutcome:
     """Read a container's log and report it in chunks; keep polling if `command.follow` is set."""
     remaining = command
     while True:

@@ -51,7 +51,12 @@ from simswarm.swarm.base.effects import (
     Write,
     Written,
 )
-from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, LocalSubnets, Outcome
+from simswarm.swarm.base.engine import (
+    ContainerConfig,
+    ContainerEventPayload,
+    EngineOutcome,
+    LocalSubnets,
+)
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.trace import TraceRecord
@@ -332,7 +337,7 @@ class Host:
         """Return the time of the node's wall clock at a simulated instant."""
         return self.clock.wall(t)
 
-    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+    def on_engine_result(self, id: int, outcome: EngineOutcome) -> None:
         self.deliver_input(EngineResult(id, outcome, self._commands.get(id, "")))
 
     def on_engine_event(self, occurrence: ContainerEventPayload) -> None:

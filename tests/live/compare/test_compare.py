@@ -12,7 +12,7 @@ from simswarm.live.compare.evaluation import Comparison, compare
 from simswarm.live.compare.facts import Name, extract_facts
 from simswarm.live.compare.history import History
 from simswarm.live.compare.phases import find_shared_steps, split_into_phases
-from simswarm.live.compare.steps import Step
+from simswarm.live.compare.steps import ScenarioStep
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
@@ -190,8 +190,10 @@ def test_a_service_that_was_not_recorded_is_a_difference(tmp_path: Path) -> None
 
 @pytest.mark.parametrize("took", [0.4, 5.0])
 def test_leader_of_a_forced_cluster_belongs_to_that_command_however_slow(took: float) -> None:
-    crash = Step(18.0, "crash", "m1", "crash m1", on_node=True)
-    force = Step(30.0, "init", "m2", "swarm init --force-new-cluster", on_node=True, took=took)
+    crash = ScenarioStep(18.0, "crash", "m1", "crash m1", on_node=True)
+    force = ScenarioStep(
+        30.0, "init", "m2", "swarm init --force-new-cluster", on_node=True, took=took
+    )
     leaders, managers = ((0.0, "m1"), (30.1, "m2")), frozenset({"m1", "m2"})
     history = History("run", (crash, force), (), (), (), leaders, managers, end=60.0)
     _, phases = split_into_phases(find_shared_steps([history], []), history)

@@ -8,7 +8,7 @@ from simswarm.live.compare.history import History
 from simswarm.live.compare.tolerances import EXACT, LATENCY, WORK
 from simswarm.live.validate.formatting import format_validation_report
 from simswarm.live.validate.prediction import Measure
-from simswarm.live.validate.runs import Outcome, RealRun, Sample, find_abandoned_services
+from simswarm.live.validate.runs import ExpectationOutcome, RealRun, Sample, find_abandoned_services
 from simswarm.live.validate.spans import Span, measure_spans
 from simswarm.live.validate.validation import evaluate
 from simswarm.scenario.loading.load import load_scenario
@@ -19,8 +19,8 @@ SCENARIO = load_scenario(
     "expect: [{name: x, converged: {within: 22s}}]"
 )
 NOTHING = History("", (), (), (), (), (), frozenset(), 25.0)
-SEED = Sample({"x": Outcome("pass", 5.0)}, {}, NOTHING, (Span("start", 0.6),))
-NEVER = Outcome("fail", None, "not converged (web 1/2) within 22 s", waited=18.0)
+SEED = Sample({"x": ExpectationOutcome("pass", 5.0)}, {}, NOTHING, (Span("start", 0.6),))
+NEVER = ExpectationOutcome("fail", None, "not converged (web 1/2) within 22 s", waited=18.0)
 WEB = frozenset({"web"})
 
 
@@ -42,7 +42,9 @@ def test_an_undecided_convergence_keeps_its_lower_bound():
     assert "undecided > 18 s" in report(replace(NEVER, verdict="undecided"))
 
 
-@pytest.mark.parametrize("outcome", [NEVER, Outcome("fail", None, "web runs 1 task at the end")])
+@pytest.mark.parametrize(
+    "outcome", [NEVER, ExpectationOutcome("fail", None, "web runs 1 task at the end")]
+)
 def test_no_delay_is_blamed_for_a_replica_that_is_missing_for_good(outcome):
     text = report(outcome, WEB)
     assert "docker: Swarm didn't replace a task of web that had ended" in text
@@ -52,7 +54,11 @@ def test_no_delay_is_blamed_for_a_replica_that_is_missing_for_good(outcome):
 
 @pytest.mark.parametrize(
     ("outcome", "real", "simulated"),
-    [(NEVER, frozenset(), frozenset()), (NEVER, WEB, WEB), (Outcome("fail", 23.0), WEB, set())],
+    [
+        (NEVER, frozenset(), frozenset()),
+        (NEVER, WEB, WEB),
+        (ExpectationOutcome("fail", 23.0), WEB, set()),
+    ],
 )
 def test_a_delay_is_blamed_if_no_lost_replica_explains_the_miss(outcome, real, simulated):
     text = report(outcome, real, replace(SEED, abandoned=simulated))
@@ -95,13 +101,13 @@ def test_a_value_outside_a_range_differs_from_its_ends(measure, numbers, text):
 
 
 def test_the_report_shows_a_narrow_miss_with_enough_digits():
-    assert "3.97 s is outside 4.00..7.50 s" in report(Outcome("pass", 3.97))
+    assert "3.97 s is outside 4.00..7.50 s" in report(ExpectationOutcome("pass", 3.97))
 
 
 def find_reasons(simulated, in_docker, seconds):
     """Return the reasons for a Docker run that took `seconds`, where 5 s were simulated."""
     seed = replace(SEED, spans=simulated)
-    sample = Sample({"x": Outcome("pass", seconds)}, {}, NOTHING, in_docker)
+    sample = Sample({"x": ExpectationOutcome("pass", seconds)}, {}, NOTHING, in_docker)
     stubs = frozenset({"x:1"})
     runs = [
         RealRun("live", "", seed, {"live": {}}, stub_images=stubs),

@@ -26,7 +26,7 @@ from simswarm.swarm.model.specs import Port, list_tcp_ports
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.traffic.exchange import Exchange, RequestContext, RequestSpec
-from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 from simswarm.worlds.sim.traffic.routing import Destination, Name, PublishedPort
 from tests.oracles.base import OutcomeCheck, RunContext
 from tests.oracles.network.disturbances import collect_gossip_tables
@@ -71,7 +71,7 @@ class RequestsSucceed(OutcomeCheck):
         run.world.use_programs(run.servers.start)
         self._expected = ExpectedTables(run)
         self._entropy = Entropy(run.world.seed).fork("outcome/requests")
-        self._outcomes: dict[_ServiceRoute, list[Outcome]] = {}
+        self._outcomes: dict[_ServiceRoute, list[RequestOutcome]] = {}
         """Route → the outcomes collected so far in its current probe."""
         self._errors: dict[_ServiceRoute, str] = {}
         """Route → the error of its last completed probe, or "" if that probe succeeded."""
@@ -196,7 +196,7 @@ def _are_tables_correct(comparison: Differences, network: str, entry_keys: set[s
     return not any(fact.network == network and fact.subject in entry_keys for fact in differences)
 
 
-def _describe_failure(route: _ServiceRoute, outcomes: Sequence[Outcome]) -> str:
+def _describe_failure(route: _ServiceRoute, outcomes: Sequence[RequestOutcome]) -> str:
     """Describe the failure of a probe (one request per address), or return "" on success."""
     for outcome in outcomes:
         if outcome.error:

@@ -20,9 +20,9 @@ from simswarm.report.viewer import (
     Heading,
     NodeState,
     Page,
+    ProtocolStep,
     RunDataBuilder,
     SentMessage,
-    Step,
     build_host_page,
     build_protocol_page,
     build_raft_page,
@@ -319,7 +319,7 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
         records=[attacked(record) for record in outage.trace],
         command=ATTACK,
     )
-    step = Step(
+    step = ProtocolStep(
         0, ATTACK, ATTACK, NodeState(ATTACK), sent=(SentMessage(1, ATTACK, ATTACK, ATTACK),)
     )
     step = replace(step, details=(f"now {ATTACK}",))
@@ -529,10 +529,14 @@ def test_1000_tasks_on_100_nodes_are_a_small_and_fast_grid(visit):
 
 def test_the_panel_shows_voters_and_configuration_entries_only_if_they_are_known(visit):
     plain = NodeState("leader", 1, (1, 1, 1), 1)
-    tab = visit(build_protocol_page(Heading("lab"), ["m1"], [Step(0, "m1", "boots", plain)]))
+    tab = visit(
+        build_protocol_page(Heading("lab"), ["m1"], [ProtocolStep(0, "m1", "boots", plain)])
+    )
     assert not re.search("voters|configuration", tab.inner_text("main"))
     state = replace(plain, membership="voters m1 m2", config_entries=((2, "remove m2"),))
-    tab = visit(build_protocol_page(Heading("hunt"), ["m1"], [Step(0, "m1", "boots", state)]))
+    tab = visit(
+        build_protocol_page(Heading("hunt"), ["m1"], [ProtocolStep(0, "m1", "boots", state)])
+    )
     assert re.search("voters m1 m2.*entry 2: remove m2", tab.inner_text(".node"), re.DOTALL)
     radii = tab.locator(".log .task").evaluate_all(
         "boxes => boxes.map(box => getComputedStyle(box).borderRadius)"
@@ -543,7 +547,7 @@ def test_the_panel_shows_voters_and_configuration_entries_only_if_they_are_known
 def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
     nodes = ["a", "b", "c"]
     steps = [
-        Step(
+        ProtocolStep(
             n * MILLISECOND,
             nodes[n % 3],
             f"ping {n}",

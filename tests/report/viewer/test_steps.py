@@ -12,8 +12,8 @@ from simswarm.report.viewer.raft_trace import extract_raft_steps
 from simswarm.report.viewer.steps import (
     DOWN,
     NodeState,
+    ProtocolStep,
     SentMessage,
-    Step,
     describe_state_changes,
     find_key_steps,
 )
@@ -117,20 +117,23 @@ def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, ch
     ],
 )
 def test_a_change_of_state_is_described(after, words):
-    steps = [Step(0, "a", "", NodeState("follower", 2, (1, 1, 2), 1)), Step(1, "a", "", after)]
+    steps = [
+        ProtocolStep(0, "a", "", NodeState("follower", 2, (1, 1, 2), 1)),
+        ProtocolStep(1, "a", "", after),
+    ]
     assert describe_state_changes(steps)[1] == words
 
 
 def test_steps_are_folded_unless_they_change_a_state_or_cause_a_change():
     steps = [
-        Step(0, "b", "boots", NodeState("follower")),
-        Step(1, "a", "timer", sent=(SentMessage(0, "b", "vote"),)),
-        Step(2, "a", "timer", sent=(SentMessage(1, "b", "ping"),)),
-        Step(3, "b", "ping", NodeState("follower"), received=1),
-        Step(4, "b", "vote", NodeState("follower", 1), received=0),
-        Step(5, "", "partition", fault=True),
-        Step(6, "a", "timer"),
-        Step(7, "a", "timer"),
+        ProtocolStep(0, "b", "boots", NodeState("follower")),
+        ProtocolStep(1, "a", "timer", sent=(SentMessage(0, "b", "vote"),)),
+        ProtocolStep(2, "a", "timer", sent=(SentMessage(1, "b", "ping"),)),
+        ProtocolStep(3, "b", "ping", NodeState("follower"), received=1),
+        ProtocolStep(4, "b", "vote", NodeState("follower", 1), received=0),
+        ProtocolStep(5, "", "partition", fault=True),
+        ProtocolStep(6, "a", "timer"),
+        ProtocolStep(7, "a", "timer"),
     ]
     assert find_key_steps(steps) == [0, 1, 4, 5, 7]
 

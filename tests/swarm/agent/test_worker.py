@@ -14,9 +14,9 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
     ListContainers,
-    Outcome,
     PullImage,
     RemoveContainer,
     StartContainer,
@@ -84,7 +84,7 @@ class Rig(Desk):
     def register(self) -> None:
         self.hear(SessionMessage("s1", Node("n1", NodeSpec(name="w1")), (("m1", 10),)))
 
-    def answer(self, outcome: Outcome | None = None) -> EngineCommand:
+    def answer(self, outcome: EngineOutcome | None = None) -> EngineCommand:
         """End the oldest command under way."""
         id = min(self.commands)
         command = self.commands.pop(id)
@@ -93,7 +93,7 @@ class Rig(Desk):
         self.step()
         return command
 
-    def perform(self, command: EngineCommand) -> Outcome:
+    def perform(self, command: EngineCommand) -> EngineOutcome:
         match command:
             case ListContainers():
                 return Done(containers=tuple(self.containers.values()))

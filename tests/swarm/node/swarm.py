@@ -35,8 +35,8 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     ListContainers,
-    Outcome,
     PullImage,
     RemoveContainer,
     StartContainer,
@@ -294,7 +294,7 @@ class Swarm:
                 case _:
                     raise AssertionError(effect)
 
-    def _perform_engine(self, machine: Machine, command: EngineCommand) -> Outcome:
+    def _perform_engine(self, machine: Machine, command: EngineCommand) -> EngineOutcome:
         containers = machine.containers
         match command:
             case ListContainers():

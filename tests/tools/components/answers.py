@@ -6,13 +6,13 @@ import json
 from collections import Counter, defaultdict
 from typing import Any
 
+from simswarm.swarm.base.json_types import JsonMapping
 from tools.components.__main__ import COMPONENTS
-from tools.components.objects import Json
 
 FACTS = ("node_id", "state", "message", "err", "generic")
 
 
-def agrees(component: str, given: Json, expected: Json) -> bool:
+def agrees(component: str, given: JsonMapping, expected: JsonMapping) -> bool:
     """Return True if our answer to a case is one of the real ones."""
     ours = COMPONENTS[component](given)
     match component:
@@ -41,7 +41,7 @@ def agrees(component: str, given: Json, expected: Json) -> bool:
     return _outcome_of(ours["outcome"]) in [_outcome_of(real) for real in expected["outcomes"]]
 
 
-def _changes(steps: list[Json]) -> list[Json]:
+def _changes(steps: list[JsonMapping]) -> list[JsonMapping]:
     """Replace the facts after each step by those that changed; a fact that is gone is empty."""
     found, before = [], {}
     for step in steps:
@@ -54,7 +54,7 @@ def _changes(steps: list[Json]) -> list[Json]:
     return found
 
 
-def _in_order(step: Json) -> Json:
+def _in_order(step: JsonMapping) -> JsonMapping:
     """Sort what may come in any order: messages, and events about different things."""
     ordered = dict(step)
     if "sent" in step:
@@ -64,7 +64,7 @@ def _in_order(step: Json) -> Json:
     return ordered
 
 
-def _same_update(ours: Json, real: Json) -> bool:
+def _same_update(ours: JsonMapping, real: JsonMapping) -> bool:
     return {**real, "slot_sequences": sorted(s for s in real["slot_sequences"] if s)} == ours
 
 
@@ -75,7 +75,7 @@ def _outcome_of(real: list[Any]) -> list[Any]:
     return outcome
 
 
-def _normal(snapshot: Json) -> Any:
+def _normal(snapshot: JsonMapping) -> Any:
     """Without empty fields, and in an order that does not depend on ids of new tasks."""
     tasks = [
         {key: value for key, value in task.items() if value not in ("", None, 0) or key == "slot"}
@@ -87,7 +87,9 @@ def _normal(snapshot: Json) -> Any:
     return sorted(json.dumps(task, sort_keys=True) for task in tasks), states
 
 
-def differences(given: Json, expected: Json, ours: dict[str, dict[str, str]]) -> list[str]:
+def differences(
+    given: JsonMapping, expected: JsonMapping, ours: dict[str, dict[str, str]]
+) -> list[str]:
     """Facts that were never seen in the real scheduler. Like tasks are interchangeable; where the
     real one was of two minds, the numbers per node must be among those seen."""
     if expected.get("hangs_in_reference"):
@@ -111,14 +113,14 @@ def differences(given: Json, expected: Json, ours: dict[str, dict[str, str]]) ->
     return found + _wrong_numbers(told, expected, ours)
 
 
-def _group(item: Json) -> tuple[Any, ...]:
+def _group(item: JsonMapping) -> tuple[Any, ...]:
     if item.get("node_id"):
         return ("preassigned", item["id"])
     keys = ("service_id", "spec_version", "state", "desired_state")
     return tuple(item.get(key) for key in keys)
 
 
-def _seen(item: Json, seen: Json | None, fact: str) -> list[str]:
+def _seen(item: JsonMapping, seen: JsonMapping | None, fact: str) -> list[str]:
     if seen is not None:
         return seen.get(fact) or [""]
     if fact == "generic":
@@ -128,7 +130,9 @@ def _seen(item: Json, seen: Json | None, fact: str) -> list[str]:
     return [item.get(fact) or ("new" if fact == "state" else "")]
 
 
-def _wrong_numbers(told: Json, expected: Json, ours: dict[str, dict[str, str]]) -> list[str]:
+def _wrong_numbers(
+    told: JsonMapping, expected: JsonMapping, ours: dict[str, dict[str, str]]
+) -> list[str]:
     found: list[str] = []
     for group, real in (expected.get("placements") or {}).items():
         numbers: Counter[str] = Counter()

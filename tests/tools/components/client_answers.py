@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from tools.components.objects import Json
+from simswarm.swarm.base.json_types import JsonMapping
 
 NUMBERS = ("Replicas", "StopGracePeriod", "MaxConcurrent", "TotalCompletions")
 """0 is a setting."""
@@ -54,7 +54,7 @@ def text(value: str | None) -> list[str]:
     return "\n".join(lines[:end]).strip("\n").split("\n")
 
 
-def stack_differences(real: Json, ours: Json) -> Iterator[tuple[str, Any, Any]]:
+def stack_differences(real: JsonMapping, ours: JsonMapping) -> Iterator[tuple[str, Any, Any]]:
     """Yield the parts of an outcome of `docker stack deploy` that differ, with both values.
 
     The order in which docker creates things is chance.

@@ -22,10 +22,10 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
     HealthCheck,
     ListContainers,
-    Outcome,
     PullImage,
     ReadLog,
     RemoveContainer,
@@ -49,7 +49,7 @@ class Bench:
         self._changed = asyncio.Event()
         self._id = 0
 
-    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+    def on_engine_result(self, id: int, outcome: EngineOutcome) -> None:
         self.log.append((id, outcome))
         self._changed.set()
 
@@ -78,7 +78,7 @@ class Bench:
             await asyncio.wait_for(self._changed.wait(), 30)
         return result
 
-    async def do(self, command: EngineCommand) -> Outcome:
+    async def do(self, command: EngineCommand) -> EngineOutcome:
         id = self.submit(command)
         (outcome,) = await self.until(
             lambda: [entry[1] for entry in self.log if isinstance(entry, tuple) and entry[0] == id]

@@ -43,8 +43,8 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
-    Outcome,
     PullImage,
     StartContainer,
 )
@@ -392,7 +392,7 @@ def test_a_cancelled_command_gives_no_result(run: Any, tmp_path: Path) -> None:
 class StuckEngine(QueuedEngine):
     """Never answers."""
 
-    async def run(self, command: EngineCommand) -> Outcome:
+    async def run(self, command: EngineCommand) -> EngineOutcome:
         return await asyncio.Future()
 
 

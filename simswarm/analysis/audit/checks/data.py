@@ -22,13 +22,13 @@ from simswarm.analysis.audit.experiments.weakness import (
     Weakness,
 )
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
 from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_by_services,
     find_directory_shared_in_failover,
 )
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 
 
@@ -132,7 +132,7 @@ def _report_missing_persistence(context: Context, profile: Profile) -> Weakness:
     )
 
 
-def _expect_same_container(name: str) -> Json:
+def _expect_same_container(name: str) -> JsonObject:
     unchanged = f"services['{name}'].update_state != 'completed'"
     return {"name": f"{name} keeps its container", "always": unchanged}
 

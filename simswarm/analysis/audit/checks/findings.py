@@ -30,9 +30,9 @@ from simswarm.analysis.audit.experiments.weakness import (
 )
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.files.problems import Place
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model.audit import Check
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant, format_duration
 
 Key = tuple[Check, str | None]
@@ -116,7 +116,7 @@ def build_findings(setup: Setup, observations: Observations) -> list[Finding]:
 
 
 def build_finding(
-    context: Context, service: str | None, weakness: Weakness, scenario: Json
+    context: Context, service: str | None, weakness: Weakness, scenario: JsonObject
 ) -> Finding:
     """Return the finding for a weakness. `scenario` is its experiment, without expectations."""
     profile = context.setup.profiles.get(service or "")
@@ -154,7 +154,7 @@ def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[floa
 
 
 def _build_reproducing_scenario(
-    context: Context, service: str | None, weakness: Weakness, scenario: Json
+    context: Context, service: str | None, weakness: Weakness, scenario: JsonObject
 ) -> str:
     setup, experiment, observation = context.setup, context.experiment, context.observation
     expectation = weakness.expectation

@@ -13,13 +13,13 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import count_required_nodes
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.inference import find_service_references
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import select_traefik_labels
 from simswarm.scenario.programs.traefik.settings import mounts_docker_socket, read_provider
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.image_names import repository
 
 _ON_MANAGER = "node.role == manager"
@@ -136,7 +136,7 @@ def _build_probe(setup: Setup, profile: Profile, client: KnownService | None) ->
         assumptions=tuple(assumptions),
         expectation={"placement": {"service": name, "never": workers}},
     )
-    events: tuple[Json, ...] = ({"note": f"{name} runs on a worker"},)
+    events: tuple[JsonObject, ...] = ({"note": f"{name} runs on a worker"},)
     if managers and profile.is_replicated:
         events = (
             {"note": f"worst-case placement: {name} on a worker"},

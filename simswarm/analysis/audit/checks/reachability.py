@@ -8,13 +8,13 @@ from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import Weakness
 from simswarm.analysis.audit.services.routes import get_route_proxies
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mistakes
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.reachability import find_unreachable_hosts
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import select_traefik_labels
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE
 
 _POLLING_TIME = 3 * MINUTE
@@ -218,7 +218,7 @@ def _probe_route(
     proxy, backend = route
     modes = {port.mode for port in proxy.ports if port.protocol == "tcp"}
     via = next((mode for mode in ("ingress", "host") if mode in modes), "vip")
-    flow: Json = {"name": "customers", "to": backend.name, "through": proxy.name, "via": via}
+    flow: JsonObject = {"name": "customers", "to": backend.name, "through": proxy.name, "via": via}
     expectation = {"availability": {"flow": "customers", "failed_requests": 0}}
     assumptions = (f"{proxy.name} is the proxy of {backend.name}",)
     socket_proxies = [

@@ -18,7 +18,7 @@ from simswarm.analysis.audit.experiments.kinds import (
 from simswarm.analysis.audit.experiments.observation import FAULT
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.runner.results.result import Json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.model.image_names import is_same_image, repository
 from simswarm.swarm.model.specs import UpdateConfig
@@ -46,7 +46,7 @@ def needs_absent_nodes(setup: Setup, experiment: Experiment) -> bool:
     return False
 
 
-def build_events(setup: Setup, experiment: Experiment) -> Iterator[Json]:
+def build_events(setup: Setup, experiment: Experiment) -> Iterator[JsonObject]:
     """Yield the events of an experiment. Its fault has the id `FAULT`."""
     start = {"id": FAULT, "at": format_duration(setup.first_event_time)}
     patch = {"patch": {"target": setup.nodes, "down": format_duration(REBOOT)}}
@@ -101,7 +101,7 @@ def build_events(setup: Setup, experiment: Experiment) -> Iterator[Json]:
             yield {"id": FAULT, "at": format_duration(at), "crash": list(nodes)}
 
 
-def _build_partition_events(setup: Setup, service: str, node: str) -> Iterator[Json]:
+def _build_partition_events(setup: Setup, service: str, node: str) -> Iterator[JsonObject]:
     if setup.profiles[service].tasks == 1:
         is_back = needs_absent_nodes(setup, Partition(service, node))
         returned = setup.profiles[service].absent_nodes if is_back else ()
@@ -113,7 +113,7 @@ def _build_partition_events(setup: Setup, service: str, node: str) -> Iterator[J
 
 def _build_placement_events(
     setup: Setup, nodes: Sequence[str], services: Sequence[str], returned: Sequence[str] = ()
-) -> Iterator[Json]:
+) -> Iterator[JsonObject]:
     """Yield events that force services onto the given nodes, by pausing all other nodes.
 
     `returned` are the absent nodes that are available in this experiment.

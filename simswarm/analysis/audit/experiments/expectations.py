@@ -5,11 +5,11 @@ from __future__ import annotations
 from simswarm.analysis.audit.experiments.kinds import Experiment, MemoryTest, Patch
 from simswarm.analysis.audit.experiments.observation import FAULT
 from simswarm.analysis.audit.experiments.setup import Setup
-from simswarm.runner.results.result import Json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 
 
-def expect_availability(setup: Setup, experiment: Experiment, service: str) -> Json:
+def expect_availability(setup: Setup, experiment: Experiment, service: str) -> JsonObject:
     """Return the expectation that a service is never down."""
     keys = {
         "service": service,
@@ -19,13 +19,13 @@ def expect_availability(setup: Setup, experiment: Experiment, service: str) -> J
     return {"name": f"{service} is up", "availability": keys}
 
 
-def expect_data_kept(setup: Setup, experiment: Experiment, service: str) -> Json:
+def expect_data_kept(setup: Setup, experiment: Experiment, service: str) -> JsonObject:
     """Return the expectation that a service keeps its data."""
     keys = {"service": service, "during": _format_time_window(setup, experiment)}
     return {"name": f"{service} keeps its data", "data_kept": keys}
 
 
-def expect_no_failed_requests(setup: Setup, experiment: Experiment) -> Json:
+def expect_no_failed_requests(setup: Setup, experiment: Experiment) -> JsonObject:
     """Return the expectation that no request fails."""
     keys = {
         "flow": "customers",

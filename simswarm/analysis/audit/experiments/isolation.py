@@ -12,9 +12,9 @@ from dataclasses import replace
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.docker.compose.model import ServiceConfig
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.programs.services import KnownService
+from simswarm.swarm.base.json_types import JsonObject
 
 _OBJECT_SECTIONS = ("volumes", "networks", "secrets", "configs")
 
@@ -49,7 +49,7 @@ def _list_object_keys(config: ServiceConfig) -> Iterable[str]:
     )
 
 
-def _prune_stack(content: Json, used: Collection[str]) -> Json:
+def _prune_stack(content: JsonObject, used: Collection[str]) -> JsonObject:
     """Return a stack without unused objects, and without override files that have become empty."""
     pruned = _remove_unused_objects(content, used)
     locked = dict(pruned.pop(LOCKED, {}))
@@ -59,7 +59,7 @@ def _prune_stack(content: Json, used: Collection[str]) -> Json:
     return pruned | {LOCKED: locked} if locked else pruned
 
 
-def _remove_unused_objects(file: Json, used: Collection[str]) -> Json:
+def _remove_unused_objects(file: JsonObject, used: Collection[str]) -> JsonObject:
     pruned = dict(file)
     for section in _OBJECT_SECTIONS:
         declared = pruned.pop(section, None) or {}
@@ -68,7 +68,7 @@ def _remove_unused_objects(file: Json, used: Collection[str]) -> Json:
     return pruned
 
 
-def _remove_unused_labels(audit_input: AuditInput, services: Iterable[KnownService]) -> Json:
+def _remove_unused_labels(audit_input: AuditInput, services: Iterable[KnownService]) -> JsonObject:
     """Return the scenario data without the node labels that nothing mentions."""
     data = audit_input.data
     placements = [service.spec.task.placement for service in services]

@@ -8,7 +8,7 @@ from typing import Any
 
 from simswarm.analysis.audit.experiments.observation import FAULT
 from simswarm.analysis.audit.experiments.weakness import Weakness
-from simswarm.runner.results.result import Json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Duration, format_duration
 
 
@@ -29,20 +29,20 @@ class Probe:
     fix_tradeoff: tuple[str, ...] = field(default=(), compare=False)
     other_services: tuple[str, ...] = field(default=(), compare=False)
     """The services that have to run too."""
-    events: tuple[Json, ...] = field(default=({"note": "nothing happens"},), compare=False)
+    events: tuple[JsonObject, ...] = field(default=({"note": "nothing happens"},), compare=False)
     """The scenario's events, without times: they all happen at once, in this order."""
-    images: Mapping[str, Json] = field(default_factory=dict, compare=False)
+    images: Mapping[str, JsonObject] = field(default_factory=dict, compare=False)
     """The settings to add to each of these entries of the scenario's `images`."""
-    applications: Mapping[str, Json] = field(default_factory=dict, compare=False)
+    applications: Mapping[str, JsonObject] = field(default_factory=dict, compare=False)
     """The settings to add to each of these entries of the scenario's `applications`."""
-    flow: Json | None = field(default=None, compare=False)
+    flow: JsonObject | None = field(default=None, compare=False)
     """The requests to send, if any."""
     duration: Duration = field(default=0, compare=False)
     """The least time for which the run continues after the events."""
     needs_absent_nodes: bool = False
     """True if the nodes that are drained, paused or down for now are available in this probe."""
 
-    def build_events(self, start: Duration) -> list[Json]:
+    def build_events(self, start: Duration) -> list[JsonObject]:
         """Return the scenario's events. The first is the experiment's fault."""
         first, *others = ({"at": format_duration(start), **event} for event in self.events)
         end = {"at": format_duration(start + self.duration), "note": "the experiment ends"}

@@ -40,11 +40,11 @@ from simswarm.analysis.audit.experiments.observation import SUSPICION, Job
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.memory_usage import select_memory_usage
-from simswarm.runner.results.result import Json
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.grammar.quantities import serialize_used_memory
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.programs.containers import forecast_service
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 from simswarm.worlds.sim.machine.known_images import find_known_versions
@@ -125,7 +125,7 @@ def select_services(setup: Setup, experiment: Experiment) -> frozenset[str]:
             assert_never(experiment)
 
 
-def build_scenario(setup: Setup, experiment: Experiment) -> Json:
+def build_scenario(setup: Setup, experiment: Experiment) -> JsonObject:
     """Return an experiment as a scenario without expectations."""
     if isinstance(experiment, Release) and experiment.kind == "one-node":
         setup = setup.on_one_node
@@ -160,7 +160,7 @@ def build_scenario(setup: Setup, experiment: Experiment) -> Json:
     return {key: value for key, value in (data | parts).items() if value or key == "cluster"}
 
 
-def _build_images(setup: Setup, experiment: Experiment) -> Json:
+def _build_images(setup: Setup, experiment: Experiment) -> JsonObject:
     """Return the `images` section. Only a `MemoryTest` keeps the declared memory usage."""
     declared = setup.audit_input.data.get("images", {})
     images = {name: dict(keys) for name, keys in declared.items()}
@@ -198,8 +198,8 @@ def has_requests(setup: Setup, experiment: Experiment) -> bool:
 
 
 def _build_route_applications(
-    setup: Setup, running: Collection[str], on_route: Mapping[str, Json] | None
-) -> Json:
+    setup: Setup, running: Collection[str], on_route: Mapping[str, JsonObject] | None
+) -> JsonObject:
     """Return the `applications` section, restricted to the calls of one request route.
 
     The result is empty if the experiment does not need the section.
@@ -222,7 +222,9 @@ def _build_route_applications(
     return applications
 
 
-def _build_release_image(setup: Setup, release: Release, images: Mapping[str, Json]) -> Json:
+def _build_release_image(
+    setup: Setup, release: Release, images: Mapping[str, JsonObject]
+) -> JsonObject:
     keys = dict(images.get(setup.get_image_key(release.service), {}))
     facts = setup.profiles[release.service].storage.data.image
     versions = find_known_versions(format_release_image_name(setup, release))

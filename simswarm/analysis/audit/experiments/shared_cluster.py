@@ -9,13 +9,13 @@ from simswarm.analysis.audit.inputs.assumed_cluster import assume_unknown_settin
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.files.yamltext import Document
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.assume import without_assumed_settings
 from simswarm.scenario.loading.missing import list_external_resource_settings
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.base import values
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.constraints import Subject, parse, satisfies
 from simswarm.swarm.model.specs import ServiceSpec
 
@@ -56,7 +56,7 @@ def share_cluster(
     return _add_states(old, data, states), _add_states(new, data, states)
 
 
-def _merge_settings(old: AuditInput, new: AuditInput) -> Json:
+def _merge_settings(old: AuditInput, new: AuditInput) -> JsonObject:
     """Return the settings for both stacks, without the nodes that were assumed for only one."""
     assumed = [
         {"key": assumption.key}
@@ -70,7 +70,7 @@ def _merge_settings(old: AuditInput, new: AuditInput) -> Json:
     return {key: value for key, value in data.items() if key not in unneeded}
 
 
-def _add_states(audit_input: AuditInput, data: Json, states: Mapping[str, str]) -> AuditInput:
+def _add_states(audit_input: AuditInput, data: JsonObject, states: Mapping[str, str]) -> AuditInput:
     """Return an input with the settings `data`, and the declared `state` of its own services."""
     names = [spec.name for spec in audit_input.scenario.services if spec.name in states]
     applications = {name: {"state": states[name], "calls": []} for name in names}

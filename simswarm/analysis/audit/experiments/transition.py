@@ -28,11 +28,11 @@ from simswarm.analysis.audit.services.oversized import (
 )
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes, count_required_nodes
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.programs.service_data import DataDirectory
 from simswarm.scenario.programs.services import Services
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.constraints import parse
@@ -112,7 +112,7 @@ class Transition:
         expect += [expect_data_kept(self.new, experiment, name) for name in self.changes]
         return Job(format_scenario_data(self.build_scenario() | {"expect": expect}), names)
 
-    def build_scenario(self, images: Json | None = None) -> Json:
+    def build_scenario(self, images: JsonObject | None = None) -> JsonObject:
         """Return the deploy as a scenario without expectations, with further `images` if given."""
         scenario, new = build_scenario(self.old, Deploy()), self.new.audit_input
         if images:
@@ -137,13 +137,13 @@ class Transition:
             "events": [*scenario.get("events", ()), *events],
         }
 
-    def build_call_scenario(self, caller: str, host: str) -> Json:
+    def build_call_scenario(self, caller: str, host: str) -> JsonObject:
         """Return the deploy as a scenario in which a service calls a name of the old version."""
         scenario = self.build_scenario()
         events = [event for event in scenario["events"] if "remove" not in event]
         if dropped := self._list_dropped_services():
             events.append({"at": format_duration(self.old.first_event_time), "remove": dropped})
-        applications: Json = {
+        applications: JsonObject = {
             name: {"calls": []} for name in (*self.old.profiles, *self.new.profiles)
         }
         applications[caller] = {"calls": [host]}

@@ -6,8 +6,8 @@ import math
 from typing import Literal, NamedTuple, get_args
 
 from simswarm.analysis.audit.experiments.observation import Effect
-from simswarm.runner.results.result import Json
 from simswarm.scenario.model.audit import Check
+from simswarm.swarm.base.json_types import JsonObject
 
 Severity = Literal["data", "outage", "blip"]
 SEVERITIES: tuple[Severity, ...] = get_args(Severity)
@@ -49,7 +49,7 @@ class Weakness(NamedTuple):
     """The path, within the service definition, of the key that causes the weakness."""
     seconds: float = INDEFINITE
     assumptions: tuple[str, ...] = ()
-    expectation: Json | None = None
+    expectation: JsonObject | None = None
     """A scenario expectation that fails because of the weakness. None selects the default: the
     service stays up, or no request fails.
     """

@@ -9,14 +9,14 @@ from typing import Any
 
 from simswarm.analysis.audit.checks.findings import Key
 from simswarm.analysis.audit.fixes.proposal import Keys, Pin, Proposal
-from simswarm.runner.results.result import Json
+from simswarm.swarm.base.json_types import JsonObject
 
 
 @dataclass(frozen=True)
 class Changes:
     """The combined changes of several proposals."""
 
-    override: Mapping[str, Json]
+    override: Mapping[str, JsonObject]
     """The keys to write to the override file, by service."""
     pins: tuple[Pin, ...]
 
@@ -28,7 +28,7 @@ class Changes:
 
 def combine_proposals(chosen: Mapping[Key, Proposal]) -> Changes:
     """Combine the proposals for some findings into the changes of a stack."""
-    override: Json = {}
+    override: JsonObject = {}
     pins: dict[Pin, None] = {}
     for (_, service), proposal in chosen.items():
         if proposal.keys:
@@ -39,17 +39,17 @@ def combine_proposals(chosen: Mapping[Key, Proposal]) -> Changes:
     return Changes(override, tuple(pins))
 
 
-def nest_keys(keys: Keys) -> Json:
+def nest_keys(keys: Keys) -> JsonObject:
     """Return settings as nested mappings, as in the definition of a service."""
     nested = (_build_nested_dict(path, value) for path, value in keys.items())
-    return reduce(deep_merge, nested, Json())
+    return reduce(deep_merge, nested, JsonObject())
 
 
-def _build_nested_dict(path: Sequence[str], value: Any) -> Json:
+def _build_nested_dict(path: Sequence[str], value: Any) -> JsonObject:
     return {path[0]: _build_nested_dict(path[1:], value) if path[1:] else value}
 
 
-def deep_merge(base: Mapping[str, Any], override: Mapping[str, Any]) -> Json:
+def deep_merge(base: Mapping[str, Any], override: Mapping[str, Any]) -> JsonObject:
     """Return `base` with the keys of `override`, merging the mappings that both have."""
     result = dict(base)
     for key, value in override.items():

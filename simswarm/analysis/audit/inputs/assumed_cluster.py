@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from enum import Enum, auto
 
 from simswarm.analysis.audit.inputs.cluster_settings import adapt_constraint, complete_cluster
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.assume import apply_assumed_settings
 from simswarm.scenario.loading.default_cluster import choose_capacity, choose_node_resources
 from simswarm.scenario.loading.missing import (
@@ -29,6 +28,7 @@ from simswarm.scenario.loading.node_traits import (
 from simswarm.scenario.loading.placement import suggest_constraint_spelling
 from simswarm.scenario.model import Cluster, Scenario
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.constraints import Subject, node_matches, parse
 from simswarm.swarm.model.specs import ServiceSpec
 
@@ -48,7 +48,7 @@ class ClusterKnowledge(Enum):
     FULL = auto()
 
 
-def divide_into_roles(nodes: int) -> Json:
+def divide_into_roles(nodes: int) -> JsonObject:
     """Return the settings `managers` and `workers` for a swarm of this many nodes.
 
     Raises:

@@ -19,7 +19,6 @@ from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin, is_o
 from simswarm.analysis.audit.inputs.service_references import remove_service_references
 from simswarm.analysis.audit.inputs.stack_selection import NameChange
 from simswarm.files.problems import Place
-from simswarm.runner.results.result import Json
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.targets import Named, parse_targets
 from simswarm.scenario.loading.load import load_data
@@ -29,6 +28,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.text.settings import set_value_at_path
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.constraints import Subject, parse
 from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import Resources, ServiceSpec
@@ -40,15 +40,15 @@ NODE_STATES = ("drain", "pause_node", "crash")
 class AuditInput:
     """The input of an audit: a stack and the cluster that it runs on."""
 
-    data: Json
+    data: JsonObject
     """The scenario, without `stack`."""
-    stacks: Mapping[str, Json]
+    stacks: Mapping[str, JsonObject]
     """The content of each stack by name, in the format of a locked scenario."""
     origins: Sequence[StackOrigin]
     cluster_knowledge: ClusterKnowledge
     assumptions: Sequence[Assumption]
     """The cluster settings that were assumed so that the stack can run."""
-    node_states: Sequence[Json] = ()
+    node_states: Sequence[JsonObject] = ()
     """The events at 0 s that leave nodes drained, paused or down."""
     default_node_counts: Sequence[Assumption] = ()
     """The node counts that the description of the cluster omits."""
@@ -113,7 +113,7 @@ class AuditInput:
         return self.is_cluster_known or (self.has_known_nodes(spec) and not is_size_relevant)
 
     @property
-    def scenario_data(self) -> Json:
+    def scenario_data(self) -> JsonObject:
         """The scenario data, including `stack`."""
         return {**self.data, "stack": self.stacks.get("") or dict(self.stacks)}
 
@@ -174,7 +174,9 @@ class AuditInput:
                     file["version"] = needed
         return replace(self, stacks=stacks)
 
-    def with_override(self, services: Mapping[str, Json], labels: Mapping[str, str]) -> AuditInput:
+    def with_override(
+        self, services: Mapping[str, JsonObject], labels: Mapping[str, str]
+    ) -> AuditInput:
         """Return a copy of the audit input with a Compose override file applied.
 
         Args:
@@ -197,7 +199,7 @@ class AuditInput:
         return replace(self, data=data, stacks=stacks)
 
 
-def list_stack_files(stacks: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:
+def list_stack_files(stacks: Mapping[str, JsonObject]) -> Iterator[tuple[str, JsonObject]]:
     """Yield the content of each stack file, with the prefix that the names of its services get."""
     for content in stacks.values():
         locked = content.get(LOCKED, {})

@@ -9,18 +9,18 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from simswarm.runner.results.result import Json
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.loading.assume import apply_assumed_settings, without_assumed_settings
 from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.loading.node_traits import rewrite_machine_constraint
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.json_types import JsonObject
 
 _ID_OR_ADDRESS = re.compile(r"node\.(id|ip)\b", re.IGNORECASE)
 """Matches a node's ID or IP address, which a scenario cannot assign to a simulated node."""
 
 
-def dump_explicit_settings(scenario: Scenario, keys: Collection[str]) -> Json:
+def dump_explicit_settings(scenario: Scenario, keys: Collection[str]) -> JsonObject:
     """Return the given top-level keys of a scenario, excluding settings that were only assumed."""
     data = scenario.model_dump(include={*keys, "assumed"}, exclude_none=True, exclude_defaults=True)
     if scenario.assumed:

@@ -24,13 +24,13 @@ from pydantic import ValidationError
 
 from simswarm.files.problems import Place, Problem, did_you_mean
 from simswarm.files.yamltext import Path
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LOCKED, LoadedStack, Source
 from simswarm.scenario.model.audit import AuditSettings, Check
 from simswarm.scenario.model.stack_settings import StackSettings
 from simswarm.scenario.secrets_configs import LockedFiles
 from simswarm.scenario.text.translate import Translator
+from simswarm.swarm.base.json_types import JsonObject
 
 LABEL_PREFIX = "simswarm.accept."
 """The beginning of a deploy label that accepts a finding; the name of the check follows."""
@@ -56,8 +56,8 @@ class StackDeclarations:
 
     rules: list[AcceptanceRule] = field(default_factory=list)
     shared: list[str] = field(default_factory=list)
-    applications: Json = field(default_factory=dict)
-    images: Json = field(default_factory=dict)
+    applications: JsonObject = field(default_factory=dict)
+    images: JsonObject = field(default_factory=dict)
     applications_source: Source | None = None
     """The last file that declares applications."""
     problems: list[Problem] = field(default_factory=list)
@@ -80,7 +80,7 @@ class StackDeclarations:
         path = (*source.base, LOCKED, "applications")
         return source.document.problem(problem.code, problem.message, path, problem.hint, key=True)
 
-    def add_to_scenario(self, data: Json) -> Json:
+    def add_to_scenario(self, data: JsonObject) -> JsonObject:
         """Return scenario data with the declared behavior; the scenario's own keys prevail."""
         data = dict(data)
         for section, declared in (("applications", self.applications), ("images", self.images)):
@@ -113,7 +113,7 @@ def _resembles_settings_key(key: object) -> bool:
     return SequenceMatcher(None, str(key).lower(), LOCKED).ratio() >= 0.85
 
 
-def _merge_sections(earlier: Json, later: Json) -> Json:
+def _merge_sections(earlier: JsonObject, later: JsonObject) -> JsonObject:
     """Merge two `applications` or `images` sections, key by key within each entry."""
     return earlier | {name: earlier.get(name, {}) | keys for name, keys in later.items()}
 

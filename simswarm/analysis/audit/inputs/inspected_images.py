@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.origin import is_older_format
 from simswarm.extras import needed_by
-from simswarm.runner.results.result import Json
 from simswarm.scenario.programs.mount_contents import classify_path
 from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.swarm.base.engine import HealthCheck
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import ContainerSpec
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, CHECK_RETRIES
@@ -77,10 +77,10 @@ def add_inspected_images(audit_input: AuditInput) -> AuditInput:
     return inspected.with_override(overrides, {}) if overrides else inspected
 
 
-def _describe_data(config: ImageConfig, known: KnownImage) -> Json:
+def _describe_data(config: ImageConfig, known: KnownImage) -> JsonObject:
     """Return the settings of `images` that say where an image stores its data."""
     volumes = [posixpath.normpath(posixpath.join("/", path)) for path in config.volumes]
-    settings: Json = {"volumes": volumes}
+    settings: JsonObject = {"volumes": volumes}
     if known.holds == "nothing":
         return settings
     variables = dict(variable.partition("=")[::2] for variable in config.env)
@@ -95,7 +95,7 @@ def _describe_data(config: ImageConfig, known: KnownImage) -> Json:
     return settings
 
 
-def _describe_stop(config: ImageConfig, containers: Sequence[ContainerSpec]) -> Json:
+def _describe_stop(config: ImageConfig, containers: Sequence[ContainerSpec]) -> JsonObject:
     """Return the settings of `images` that follow from the signal that stops its containers."""
     signals = {container.stop_signal or config.stop_signal for container in containers}
     # With another command, the signal reaches a program that may react differently.

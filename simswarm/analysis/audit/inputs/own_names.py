@@ -14,11 +14,11 @@ from typing import NamedTuple
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput, list_stack_files
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK, add_stack_prefix
-from simswarm.runner.results.result import Json
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.traefik.backends import select_traefik_labels
 from simswarm.scenario.programs.traefik.settings import read_provider
+from simswarm.swarm.base.json_types import JsonObject
 
 _SECTIONS = ("volumes", "networks", "secrets", "configs")
 _VERSION_WITH_NAMES = "3.5"
@@ -149,11 +149,11 @@ def _write_names(audit_input: AuditInput, names: dict[ObjectName, str]) -> Audit
     return replace(audit_input, stacks=stacks)
 
 
-def _copy_stacks_for_names(audit_input: AuditInput) -> dict[str, Json]:
+def _copy_stacks_for_names(audit_input: AuditInput) -> dict[str, JsonObject]:
     return deepcopy(dict(audit_input.with_version(_VERSION_WITH_NAMES).stacks))
 
 
-def _set_names(stacks: Mapping[str, Json], names: Mapping[ObjectName, str]) -> None:
+def _set_names(stacks: Mapping[str, JsonObject], names: Mapping[ObjectName, str]) -> None:
     for _, file in list_stack_files(stacks):
         for key, name in names.items():
             objects = file.get(key.section) or {}

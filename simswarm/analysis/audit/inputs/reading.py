@@ -49,7 +49,6 @@ from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist, read_
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
-from simswarm.runner.results.result import Json
 from simswarm.runner.runner import require_spread, require_supported_scenario
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.targets import (
@@ -75,6 +74,7 @@ from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import Availability
 from simswarm.worlds.sim.machine.images import find_matching_image_name
@@ -178,7 +178,7 @@ def _read_stack(
     confinement: Confinement,
     search_paths: SearchPaths,
 ) -> Reading:
-    source: Json = {"simswarm": 1}
+    source: JsonObject = {"simswarm": 1}
     variables = {**variables, "stack": build_stack_setting(stacks)}
     if on is not None:
         versions = on.cluster.model_dump(include={"engine", "client"}, exclude_defaults=True)
@@ -260,7 +260,7 @@ def _add_declarations(audit_input: AuditInput, reading: Reading, *, is_older: bo
     return replace(audit_input, data=data, declarations=declarations, warnings=warnings)
 
 
-def _list_initial_node_events(scenario: Scenario) -> Iterator[Json]:
+def _list_initial_node_events(scenario: Scenario) -> Iterator[JsonObject]:
     for event in scenario.events:
         if event.at != 0 or event.verb not in NODE_STATES or event.undo_after is not None:
             continue
@@ -275,7 +275,7 @@ def _list_initial_node_events(scenario: Scenario) -> Iterator[Json]:
         yield keys
 
 
-def _build_node_events(scenario: Scenario) -> Iterator[Json]:
+def _build_node_events(scenario: Scenario) -> Iterator[JsonObject]:
     """Yield an event for each node that is drained, paused or down at the start."""
     for name, availability in scenario.unavailable_nodes.items():
         verb = "drain" if availability is Availability.DRAIN else "pause_node"
@@ -285,7 +285,7 @@ def _build_node_events(scenario: Scenario) -> Iterator[Json]:
             yield {"at": "0s", "crash": {"target": name}}
 
 
-def _label_nodes_with_ids(copy: Copy, data: Json) -> Json:
+def _label_nodes_with_ids(copy: Copy, data: JsonObject) -> JsonObject:
     """Label the copied nodes, so that a rewritten constraint on `node.id` selects the right one."""
     for name, node in copy.nodes.items():
         if node.id is not None:
@@ -293,7 +293,7 @@ def _label_nodes_with_ids(copy: Copy, data: Json) -> Json:
     return data
 
 
-def _strip_task_placements(copy: Copy, services: Collection[str]) -> Json:
+def _strip_task_placements(copy: Copy, services: Collection[str]) -> JsonObject:
     """Return the scenario's `copy` section (a snapshot of a real swarm) without task placements.
 
     The audit's experiments and fixes place the tasks themselves.
@@ -363,7 +363,7 @@ def _add_cluster_assumptions(audit_input: AuditInput) -> AuditInput:
     return replace(audit_input, data=data, assumptions=assumptions)
 
 
-def _rewrite_machine_constraints(audit_input: AuditInput) -> dict[str, Json]:
+def _rewrite_machine_constraints(audit_input: AuditInput) -> dict[str, JsonObject]:
     """Rewrite constraints that no simulated node can satisfy as node label constraints.
 
     An example is a constraint on `node.id`.

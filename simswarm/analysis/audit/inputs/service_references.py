@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from simswarm.runner.results.result import Json
 from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.swarm.base.json_types import JsonObject
 
 
-def remove_service_references(data: Json, removed: Collection[str], services: Services) -> Json:
+def remove_service_references(
+    data: JsonObject, removed: Collection[str], services: Services
+) -> JsonObject:
     """Remove services from a scenario's `copy`, `one_shot`, `applications` and `traffic`.
 
     Args:
@@ -36,8 +38,8 @@ def remove_service_references(data: Json, removed: Collection[str], services: Se
 
 
 def _prune_application(
-    keys: Json, caller: KnownService, removed: Collection[str], services: Services
-) -> Json:
+    keys: JsonObject, caller: KnownService, removed: Collection[str], services: Services
+) -> JsonObject:
     def remains(host: str) -> bool:
         meant = services.find_meant_by_caller(host, caller)
         return any(service.name not in removed for service in meant)
@@ -64,7 +66,7 @@ def _prune_application(
     return keys
 
 
-def _needs_removed(flow: Json, removed: Collection[str], services: Services) -> bool:
+def _needs_removed(flow: JsonObject, removed: Collection[str], services: Services) -> bool:
     """Return True if the target, the proxy or the sender of a flow is removed."""
     for name in filter(None, map(flow.get, ("to", "through", "from"))):
         # A node or a label selector matches no service.

@@ -7,7 +7,6 @@ from copy import deepcopy
 
 from simswarm.docker.compose.stacks import find_used_networks, get_declared_secrets_or_configs
 from simswarm.files.problems import Problem, ScenarioErrors
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.externals import (
     Named,
     list_declared_resources,
@@ -17,6 +16,7 @@ from simswarm.scenario.loading.stack_files import LOCKED, LoadedStack
 from simswarm.scenario.model.cluster import ExistingResources
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.settings import set_value_at_path
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.secrets_configs import KINDS
 from simswarm.swarm.model.specs import Port, ServiceSpec
 
@@ -31,7 +31,7 @@ def find_shared_resources(stacks: Sequence[Stack]) -> set[Named]:
     return created & required
 
 
-def declare_as_existing(data: Json, shared: Collection[Named]) -> Json:
+def declare_as_existing(data: JsonObject, shared: Collection[Named]) -> JsonObject:
     """Return scenario data in which the shared resources exist before any stack is deployed.
 
     The order of the stacks then doesn't matter, and an experiment may leave out any of them.
@@ -43,7 +43,7 @@ def declare_as_existing(data: Json, shared: Collection[Named]) -> Json:
     return data
 
 
-def declare_as_external(stack: Stack, shared: Collection[Named]) -> Json:
+def declare_as_external(stack: Stack, shared: Collection[Named]) -> JsonObject:
     """Return a stack's content, changed so that it doesn't create shared secrets and configs.
 
     Docker would refuse to change the data of the existing ones. Networks need no such change.

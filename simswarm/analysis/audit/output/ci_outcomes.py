@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from simswarm.analysis.audit.output.content import list_details
 from simswarm.analysis.audit.report import Report, Threshold
 from simswarm.analysis.audit.summary import describe_entry
-from simswarm.report.pipeline import Outcome, Status
+from simswarm.report.pipeline import CiOutcome, Status
 from simswarm.swarm.base.words import plural
 
 
-def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]:
+def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[CiOutcome]:
     """Yield the audit's results as CI test results.
 
     There is a result for each finding, each unchecked item and each service without findings.
@@ -26,20 +26,20 @@ def build_ci_outcomes(report: Report, threshold: Threshold) -> Iterator[Outcome]
         message = "\n".join(lines)
         if entry.accepted:
             effect = f" ({finding.message})" if entry.is_caused_by_deploy else ""
-            yield Outcome(name, "skipped", f"accepted: {entry.accepted}{effect}", finding.place)
+            yield CiOutcome(name, "skipped", f"accepted: {entry.accepted}{effect}", finding.place)
         elif not (entry.is_actionable or threshold.is_strict):
-            yield Outcome(name, "skipped", f"limitation: {message}", finding.place)
+            yield CiOutcome(name, "skipped", f"limitation: {message}", finding.place)
         else:
             status: Status = "failed" if threshold.is_exceeded_by(entry) else "warning"
-            yield Outcome(name, status, message, finding.place)
+            yield CiOutcome(name, status, message, finding.place)
     for number, reason in enumerate(report.unchecked, 1):
-        yield Outcome(
+        yield CiOutcome(
             f"not checked {number}", "undecided", reason, report.unchecked_places.get(reason)
         )
     for number, caveat in enumerate((*map(str, report.reviews), *report.caveats), 1):
-        yield Outcome(f"note {number}", "warning", caveat)
+        yield CiOutcome(f"note {number}", "warning", caveat)
     if report.is_interrupted:
-        yield Outcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")
+        yield CiOutcome("audit", "undecided", f"interrupted after {plural(report.runs, 'run')}")
     elif not report.unchecked:
         faulty = {entry.finding.service for entry in report.entries}
-        yield from (Outcome(name, "passed") for name in report.effects if name not in faulty)
+        yield from (CiOutcome(name, "passed") for name in report.effects if name not in faulty)

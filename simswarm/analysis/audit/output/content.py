@@ -13,8 +13,8 @@ from simswarm.analysis.audit.inputs.origin import find_origin
 from simswarm.analysis.audit.report import COLUMNS, Entry, Report, describe_hidden_downtimes
 from simswarm.analysis.audit.wording import describe_fault, describe_outcome
 from simswarm.files.problems import format_source_line
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_flow_style
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.words import plural
 
 CONTRACT = "The audit simulates Swarm; it doesn't run your images or check their settings."
@@ -157,7 +157,7 @@ def _list_suggestions(entries: Sequence[Entry]) -> Iterator[Detail]:
             yield from _join("caution", [suggestion.caveat])
 
 
-def _format_yaml(keys: Json) -> Iterator[str]:
+def _format_yaml(keys: JsonObject) -> Iterator[str]:
     """Yield a service's keys with one line for each key under `deploy`, which may exist."""
     for key, value in keys.items():
         if key == "deploy" and isinstance(value, Mapping):

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from simswarm.analysis.audit.fixes.proposal import Pin
 from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER, StackOrigin
 from simswarm.analysis.audit.report import Report
-from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.write import format_flow_style, format_scalar
+from simswarm.swarm.base.json_types import JsonObject
 
 Nodes = Mapping[str, str]
 """The host name of the real node that currently runs each service."""
@@ -76,7 +76,7 @@ def _format_remaining_findings(report: Report, origin: StackOrigin) -> Iterator[
             yield from (f"    {line}" for line in textwrap.wrap(entry.advice, 92))
 
 
-def format_yaml_block(data: Json, indent: str = "") -> Iterator[str]:
+def format_yaml_block(data: JsonObject, indent: str = "") -> Iterator[str]:
     """Yield the lines of nested mappings in YAML's block style."""
     for key, value in data.items():
         # in YAML 1.1, which older clients read, a service `no` would be false

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import build_profiles
-from simswarm.runner.results.result import Json
 from simswarm.scenario.one_shots import has_persistent_data
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.specs import ServiceSpec, get_desired_task_count
 from simswarm.worlds.sim.machine.health import predict_first_health_result
@@ -15,14 +15,14 @@ MAX_FIRST_PROBE = 10 * MINUTE
 """The longest wait for a first health check that is audited. Every experiment incurs this wait."""
 
 
-def build_downsizing_overrides(audit_input: AuditInput) -> dict[str, Json]:
+def build_downsizing_overrides(audit_input: AuditInput) -> dict[str, JsonObject]:
     """Return overrides that make oversized services with persistent data small enough to audit.
 
     The overrides lower the replica count or the health check interval, so that these services are
     not skipped.
     """
     oversized = find_oversized_services(audit_input)
-    reduced: dict[str, Json] = {}
+    reduced: dict[str, JsonObject] = {}
     for name, profile in build_profiles(audit_input).items():
         if name in oversized and has_persistent_data(
             name, profile.storage.data, audit_input.scenario

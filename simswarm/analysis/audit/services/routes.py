@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
-from simswarm.runner.results.result import Json
 from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Flow
@@ -18,6 +17,7 @@ from simswarm.scenario.programs.inference import (
 )
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import Discovered
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
@@ -26,11 +26,11 @@ from simswarm.worlds.sim.machine.known_images import find_known_image
 class Route:
     """The path that a client's request takes through the stack to a service."""
 
-    flow: Json | None
+    flow: JsonObject | None
     """The scenario's `traffic` entry for the requests, or None if they cannot be simulated."""
     path: tuple[str, ...]
     """The services that a request passes through, ending with the destination."""
-    applications: Mapping[str, Json]
+    applications: Mapping[str, JsonObject]
     """The `applications` settings that restrict requests to this path."""
     is_idealized: bool = False
     """True if the proxy is assumed to reach the service, although its settings don't ensure it."""
@@ -91,7 +91,7 @@ def _build_entry_route(flow: Flow, target: KnownService, inferred: InferenceResu
 
 def _choose_resolve_mode(
     proxy: str, target: KnownService, inferred: InferenceResult
-) -> tuple[str | Json, bool]:
+) -> tuple[str | JsonObject, bool]:
     """Return the proxy's `resolve` for experiments, and whether it hides a routing problem.
 
     A proxy that can't find or reach a service loses requests all the time. An experiment would
@@ -110,7 +110,7 @@ def _choose_resolve_mode(
         return "always", is_idealized
     if is_idealized and backend.network:  # The label would override `resolve.network`.
         return "always", True
-    resolve: Json = {"every": format_duration(polling.interval), "asks": "managers"}
+    resolve: JsonObject = {"every": format_duration(polling.interval), "asks": "managers"}
     if shared and not backend.network and polling.network is not None:
         resolve["network"] = shared[0] if is_idealized or not networks else networks[0]
     return resolve, is_idealized

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 
 from simswarm.docker.addresses import NodeAddresses
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.command import Command, CommandContext, ScriptedCommand, Syntax
 from simswarm.docker.client.script import Script, expect_result, send_request
 from simswarm.docker.errors import FROM_DAEMON, format_daemon_error
@@ -16,20 +15,21 @@ from simswarm.docker.flags import Flag, FlagSet, ParsedArguments
 from simswarm.docker.units import format_human_duration
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.gotemplate import render
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.defaults import ADDRESS_POOL
 from simswarm.swarm.wire.control import CallFailed, GetInfo, Info, ListNodes, NodeList
 
 _FIELDS = ("NodeID", "NodeAddr", "LocalNodeState", "ControlAvailable", "Error", "Nodes", "Managers")
 
 
-def _fetch_swarm_info(addresses: NodeAddresses) -> Script[Json]:
+def _fetch_swarm_info(addresses: NodeAddresses) -> Script[JsonObject]:
     """Return the `Swarm` section of `docker info`.
 
     If the nodes cannot be listed, for example because there is no leader, the section includes the
     error.
     """
     info = yield from send_request(GetInfo(), Info)
-    fields: Json = {
+    fields: JsonObject = {
         "NodeID": info.node_id,
         "NodeAddr": addresses.get_ip(info.name) if info.bound else "",
         "LocalNodeState": info.state,
@@ -58,7 +58,7 @@ def _show_info(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     return "\n".join(["Server:", *format_swarm_section(swarm)])
 
 
-def format_swarm_section(swarm: Json) -> list[str]:
+def format_swarm_section(swarm: JsonObject) -> list[str]:
     """Format the `Swarm` section, including the swarm's settings if `swarm` contains them."""
     lines = [f" Swarm: {swarm['LocalNodeState']}"]
     if swarm["LocalNodeState"] in ("inactive", "locked"):
@@ -79,7 +79,7 @@ def format_swarm_section(swarm: Json) -> list[str]:
     return lines
 
 
-def _format_settings(cluster: Json) -> list[str]:
+def _format_settings(cluster: JsonObject) -> list[str]:
     spec = cluster["Spec"]
     raft, authority = spec["Raft"], spec["CAConfig"]
     external = [f"     cfssl: {item['URL']}" for item in authority.get("ExternalCAs") or ()]

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from simswarm.docker import values
 from simswarm.docker.api.object_json import secret_or_config_to_json
@@ -31,6 +30,7 @@ from simswarm.docker.units import (
     natural_sort_key,
 )
 from simswarm.swarm.base.errors import NotFound
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, labels
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
@@ -80,7 +80,6 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
         return data
 
 
-Json = Mapping[str, Any]
 _HEADINGS = {"CreatedAt": "CREATED", "UpdatedAt": "UPDATED"}
 COLUMNS: Mapping[SecretOrConfigKind, Columns] = {
     "secret": Columns(
@@ -94,7 +93,7 @@ COLUMNS: Mapping[SecretOrConfigKind, Columns] = {
 
 def format_secret_or_config_list(
     kind: SecretOrConfigKind,
-    secrets_and_configs: Sequence[Json],
+    secrets_and_configs: Sequence[JsonMapping],
     list_format: ListFormat,
     now: Instant,
 ) -> str:
@@ -118,7 +117,7 @@ def format_secret_or_config_list(
     return format_list(COLUMNS[kind], rows, list_format)
 
 
-def describe_secret(secret: Json) -> str:
+def describe_secret(secret: JsonMapping) -> str:
     """Format a secret for `inspect --pretty`."""
     spec = secret["Spec"]
     return "\n".join(
@@ -133,7 +132,7 @@ def describe_secret(secret: Json) -> str:
     )
 
 
-def describe_config(config: Json) -> str:
+def describe_config(config: JsonMapping) -> str:
     """Format a config, including its content, for `inspect --pretty`."""
     spec = config["Spec"]
     return "\n".join(
@@ -149,7 +148,7 @@ def describe_config(config: Json) -> str:
     )
 
 
-def _format_labels(spec: Json) -> list[str]:
+def _format_labels(spec: JsonMapping) -> list[str]:
     return format_label_lines("Labels:", spec.get("Labels") or {})
 
 

@@ -11,7 +11,7 @@ daemon/cluster/volumes.go.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal
+from typing import Literal
 
 from simswarm.docker import values
 from simswarm.docker.api.object_json import volume_to_json
@@ -44,6 +44,7 @@ from simswarm.docker.flags import (
 )
 from simswarm.docker.units import natural_sort_key
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.values import Value, labels, replace
 from simswarm.swarm.model.networks import Driver
 from simswarm.swarm.model.objects import Volume
@@ -100,7 +101,6 @@ def _update_volume(parsed: ParsedArguments, context: CommandContext) -> Script[s
     return ""
 
 
-Json = Mapping[str, Any]
 _HEADINGS = {"Name": "VOLUME NAME"}
 COLUMNS = Columns(
     "Driver Name",
@@ -112,7 +112,9 @@ COLUMNS = Columns(
 CLUSTER_COLUMNS = Columns("Name Group Driver Availability Status", "", _HEADINGS, "Name")
 
 
-def format_volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
+def format_volume_list(
+    volumes: Sequence[JsonMapping], list_format: ListFormat, *, cluster: bool
+) -> str:
     """Format the output of `volume ls`, in natural sort order by name.
 
     With `cluster`, show only cluster volumes, with their own columns, and ignore any template.
@@ -138,7 +140,7 @@ def format_volume_list(volumes: Sequence[Json], list_format: ListFormat, *, clus
     )
 
 
-def _build_cluster_fields(volume: Json | None) -> Mapping[str, str]:
+def _build_cluster_fields(volume: JsonMapping | None) -> Mapping[str, str]:
     if volume is None:
         return dict.fromkeys(("Group", "Availability", "Status"), "N/A")
     return {
@@ -148,7 +150,7 @@ def _build_cluster_fields(volume: Json | None) -> Mapping[str, str]:
     }
 
 
-def _format_volume_status(volume: Json) -> str:
+def _format_volume_status(volume: JsonMapping) -> str:
     if not volume.get("Info"):
         return "pending creation"
     count = len(volume.get("PublishStatus", ()))

@@ -5,8 +5,7 @@ Source: docker/cli cli/command/node/formatter.go.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
@@ -18,8 +17,7 @@ from simswarm.docker.units import (
     format_size,
     natural_sort_key,
 )
-
-Json = Mapping[str, Any]
+from simswarm.swarm.base.json_types import JsonMapping
 
 NODES = Columns(
     "_ID Hostname Status Availability ManagerStatus EngineVersion",
@@ -30,7 +28,7 @@ NODES = Columns(
 
 
 def format_node_list(
-    nodes: Sequence[Json], own_id: str, list_format: ListFormat, *, root: str = ""
+    nodes: Sequence[JsonMapping], own_id: str, list_format: ListFormat, *, root: str = ""
 ) -> str:
     """Format the output of `node ls`, in natural sort order by hostname.
 
@@ -47,7 +45,7 @@ def format_node_list(
     return format_list(NODES, rows, list_format)
 
 
-def _build_node_row(node: Json, own_id: str, root: str) -> Json:
+def _build_node_row(node: JsonMapping, own_id: str, root: str) -> JsonMapping:
     manager, is_self = node.get("ManagerStatus"), node["ID"] == own_id
     description = node["Description"]
     manager_status = ""
@@ -73,7 +71,7 @@ def _format_tls_status(trust: str, root: str) -> str:
     return "Ready" if trust == root else "Needs Rotation"
 
 
-def describe_node(node: Json) -> str:
+def describe_node(node: JsonMapping) -> str:
     """Format a node for `inspect --pretty`."""
     description, spec, status = node["Description"], node["Spec"], node["Status"]
     message, manager = status.get("Message", ""), node.get("ManagerStatus")
@@ -110,7 +108,7 @@ def describe_node(node: Json) -> str:
     return "\n".join(lines)
 
 
-def _format_engine_details(engine: Json) -> list[str]:
+def _format_engine_details(engine: JsonMapping) -> list[str]:
     plugins: dict[str, list[str]] = {}
     for plugin in engine.get("Plugins") or ():
         plugins.setdefault(plugin["Type"], []).append(plugin["Name"])
@@ -122,7 +120,7 @@ def _format_engine_details(engine: Json) -> list[str]:
     ]
 
 
-def _format_tls_info(trust: Json | None) -> list[str]:
+def _format_tls_info(trust: JsonMapping | None) -> list[str]:
     if not trust or not trust.get("TrustRoot"):
         return []
     return [

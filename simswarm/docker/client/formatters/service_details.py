@@ -6,7 +6,6 @@ Source: docker/cli cli/command/service/formatter.go (serviceInspectPrettyTemplat
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from simswarm.docker.units import (
     add_title_line,
@@ -16,12 +15,11 @@ from simswarm.docker.units import (
     format_size,
     format_time_ago,
 )
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import Instant
 
-Json = Mapping[str, Any]
 
-
-def describe_service(service: Json, networks: Mapping[str, str], now: Instant) -> str:
+def describe_service(service: JsonMapping, networks: Mapping[str, str], now: Instant) -> str:
     """Format a service for `inspect --pretty`. `networks` maps network IDs to names."""
     spec = service["Spec"]
     task = spec["TaskTemplate"]
@@ -55,13 +53,13 @@ def describe_service(service: Json, networks: Mapping[str, str], now: Instant) -
     return "\n".join(lines)
 
 
-def _format_service_mode(mode: Json) -> list[str]:
+def _format_service_mode(mode: JsonMapping) -> list[str]:
     if "Replicated" in mode:
         return ["Service Mode:\tReplicated", f" Replicas:\t{mode['Replicated'].get('Replicas', 1)}"]
     return ["Service Mode:\tGlobal"] if "Global" in mode else ["Service Mode:"]
 
 
-def _format_update_status(status: Json | None, now: Instant) -> list[str]:
+def _format_update_status(status: JsonMapping | None, now: Instant) -> list[str]:
     if not status:
         return []
     started, completed = (
@@ -79,7 +77,7 @@ def _format_update_status(status: Json | None, now: Instant) -> list[str]:
     ]
 
 
-def _format_placement(placement: Json) -> list[str]:
+def _format_placement(placement: JsonMapping) -> list[str]:
     labels = [entry["Spread"]["SpreadDescriptor"] for entry in placement.get("Preferences") or ()]
     return [
         "Placement:",
@@ -91,7 +89,7 @@ def _format_placement(placement: Json) -> list[str]:
     ]
 
 
-def _format_update_policy(heading: str, order: str, policy: Json | None) -> list[str]:
+def _format_update_policy(heading: str, order: str, policy: JsonMapping | None) -> list[str]:
     if policy is None:
         return []
     delay, monitor = policy.get("Delay"), policy.get("Monitor")
@@ -108,7 +106,7 @@ def _format_update_policy(heading: str, order: str, policy: Json | None) -> list
     ]
 
 
-def _format_container_spec(container: Json) -> list[str]:
+def _format_container_spec(container: JsonMapping) -> list[str]:
     added, dropped = container.get("CapabilityAdd"), container.get("CapabilityDrop")
     sysctls, ulimits = container.get("Sysctls") or {}, container.get("Ulimits") or ()
     return [
@@ -130,7 +128,7 @@ def _format_container_spec(container: Json) -> list[str]:
     ]
 
 
-def _format_mounts(mounts: Sequence[Json]) -> list[str]:
+def _format_mounts(mounts: Sequence[JsonMapping]) -> list[str]:
     lines = ["Mounts:"] if mounts else []
     for mount in mounts:
         lines += [
@@ -142,7 +140,7 @@ def _format_mounts(mounts: Sequence[Json]) -> list[str]:
     return lines
 
 
-def _format_file_references(kind: str, references: Sequence[Json]) -> list[str]:
+def _format_file_references(kind: str, references: Sequence[JsonMapping]) -> list[str]:
     # The config of a credential spec has a `Runtime` target instead of a file.
     files = [reference for reference in references if "File" in reference]
     lines = [f"{kind}s:"] if files else []
@@ -154,7 +152,7 @@ def _format_file_references(kind: str, references: Sequence[Json]) -> list[str]:
     return lines
 
 
-def _format_log_driver(driver: Json | None) -> list[str]:
+def _format_log_driver(driver: JsonMapping | None) -> list[str]:
     if not driver:
         return []
     options = sorted(driver.get("Options", {}).items())
@@ -164,7 +162,7 @@ def _format_log_driver(driver: Json | None) -> list[str]:
     return ["Log Driver:", f" Name:\t\t{driver['Name']}", *option_lines, ""]
 
 
-def _format_resources(resources: Json) -> list[str]:
+def _format_resources(resources: JsonMapping) -> list[str]:
     lines = ["Resources:"]
     for heading in ("Reservations", "Limits"):
         amount = resources.get(heading) or {}
@@ -176,7 +174,7 @@ def _format_resources(resources: Json) -> list[str]:
     return lines
 
 
-def _format_ports(ports: Sequence[Json]) -> list[str]:
+def _format_ports(ports: Sequence[JsonMapping]) -> list[str]:
     lines = ["Ports:"] if ports else []
     for port in ports:
         lines += [
@@ -190,7 +188,7 @@ def _format_ports(ports: Sequence[Json]) -> list[str]:
     return lines
 
 
-def _format_health_check(check: Json | None) -> list[str]:
+def _format_health_check(check: JsonMapping | None) -> list[str]:
     if not check:
         return []
     tests = "\n".join(f"\t Test = {argument}" for argument in check.get("Test") or ())

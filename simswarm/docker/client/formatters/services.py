@@ -6,20 +6,18 @@ Source: docker/cli cli/command/service/formatter.go, cli/command/stack/formatter
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.flags import ListFormat
 from simswarm.docker.units import SHORT_ID, natural_sort_key, strip_image_digest
-
-Json = Mapping[str, Any]
+from simswarm.swarm.base.json_types import JsonMapping
 
 SERVICES = Columns("ID Name Mode Replicas Image Ports", type="*service.serviceContext")
 STACKS = Columns("Name Services", type="*formatter.stackContext")
 
 
-def format_service_list(services: Sequence[Json], list_format: ListFormat) -> str:
+def format_service_list(services: Sequence[JsonMapping], list_format: ListFormat) -> str:
     """Format the output of `service ls`, in natural sort order by name."""
     ordered = sorted(services, key=lambda service: natural_sort_key(service["Spec"]["Name"]))
     return format_list(SERVICES, [_build_service_row(service) for service in ordered], list_format)
@@ -42,7 +40,7 @@ def format_stack_list(
     return format_list(columns, rows, list_format)
 
 
-def _build_service_row(service: Json) -> Json:
+def _build_service_row(service: JsonMapping) -> JsonMapping:
     spec = service["Spec"]
     return {
         "ID": service["ID"][:SHORT_ID],
@@ -54,7 +52,7 @@ def _build_service_row(service: Json) -> Json:
     }
 
 
-def format_mode(mode: Json) -> str:
+def format_mode(mode: JsonMapping) -> str:
     """Return a service's mode as `service ls` shows it, such as `replicated job`."""
     for key, words in (
         ("Global", "global"),
@@ -66,7 +64,7 @@ def format_mode(mode: Json) -> str:
     return "replicated"
 
 
-def _format_replicas(service: Json) -> str:
+def _format_replicas(service: JsonMapping) -> str:
     spec, status = service["Spec"], service.get("ServiceStatus") or {}
     running, desired = status.get("RunningTasks", 0), status.get("DesiredTasks", 0)
     completed = status.get("CompletedTasks", 0)
@@ -84,7 +82,7 @@ def _format_replicas(service: Json) -> str:
     )
 
 
-def _format_ports(ports: Sequence[Json]) -> str:
+def _format_ports(ports: Sequence[JsonMapping]) -> str:
     """Format the ingress ports, collapsing consecutive ports into ranges."""
     ingress_ports = sorted(
         (port.get("Protocol", "tcp"), port.get("PublishedPort", 0), port["TargetPort"])

@@ -6,7 +6,7 @@ Source: docker/cli cli/command/task/print.go, formatter.go.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
@@ -18,9 +18,9 @@ from simswarm.docker.units import (
     strip_image_digest,
     truncate_with_ellipsis,
 )
+from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.base.time import Instant
 
-Json = Mapping[str, Any]
 ERROR_LENGTH = 30
 
 TASKS = Columns(
@@ -36,7 +36,7 @@ class NamesById(NamedTuple):
 
 
 def format_task_list(
-    tasks: Sequence[Json],
+    tasks: Sequence[JsonMapping],
     names: NamesById,
     list_format: ListFormat,
     now: Instant,
@@ -56,12 +56,14 @@ def format_task_list(
     return format_list(TASKS, rows, list_format)
 
 
-def _format_task_name(task: Json, names: NamesById) -> str:
+def _format_task_name(task: JsonMapping, names: NamesById) -> str:
     service = names.services.get(task["ServiceID"], task["ServiceID"])
     return f"{service}.{task.get('Slot') or task.get('NodeID', '')}"
 
 
-def _build_task_row(task: Json, names: NamesById, now: Instant, *, no_trunc: bool) -> Json:
+def _build_task_row(
+    task: JsonMapping, names: NamesById, now: Instant, *, no_trunc: bool
+) -> JsonMapping:
     status, image = task["Status"], task["Spec"]["ContainerSpec"]["Image"]
     error = status.get("Err", "")
     if error and not no_trunc:

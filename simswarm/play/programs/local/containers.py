@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.formatters.table import LABELS, Columns, align_columns, format_list
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments, go_quote
 from simswarm.docker.units import (
@@ -21,6 +20,7 @@ from simswarm.docker.values import parse_integer
 from simswarm.play.program import CommandError, Invocation
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient, encode_filters
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 
 _COMMAND_WIDTH = 20
@@ -48,7 +48,7 @@ async def _list_containers(invocation: Invocation, parsed: ParsedArguments) -> i
     return 0
 
 
-def _build_row(container: Json, now: Instant, *, truncate: bool) -> Json:
+def _build_row(container: JsonObject, now: Instant, *, truncate: bool) -> JsonObject:
     id, image, command = container["Id"], container["Image"], container["Command"]
     mounts = [mount.get("Name") or mount["Source"] for mount in container["Mounts"]]
     if truncate:
@@ -76,7 +76,7 @@ def _build_row(container: Json, now: Instant, *, truncate: bool) -> Json:
     }
 
 
-def _format_ports(ports: Sequence[Json]) -> str:
+def _format_ports(ports: Sequence[JsonObject]) -> str:
     return ", ".join(
         f"{_join_host_port(port['IP'], port['PublicPort'])}->{port['PrivatePort']}/{port['Type']}"
         for port in ports

@@ -16,7 +16,7 @@ from simswarm.play.program import USAGE, CommandError, Invocation
 from simswarm.play.programs.local.senders import DEFAULT_TIMEOUT, NodeSender, Sender, format_body
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.traffic import requests
-from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
 HELP = """Usage: curl [OPTIONS] [http://]HOST[:PORT][/PATH]...
 
@@ -158,14 +158,14 @@ async def _transfer(
         raise _describe_failure(server, outcome)
 
 
-def _get_http_status(outcome: Outcome) -> HTTPStatus | None:
+def _get_http_status(outcome: RequestOutcome) -> HTTPStatus | None:
     """Return the status of the response, or None if there was no response."""
     if outcome.error == requests.SERVER_ERROR:
         return HTTPStatus.INTERNAL_SERVER_ERROR
     return None if outcome.error else HTTPStatus.OK
 
 
-def _describe_failure(server: _Server, outcome: Outcome) -> CommandError:
+def _describe_failure(server: _Server, outcome: RequestOutcome) -> CommandError:
     match outcome.error:
         case requests.UNKNOWN_HOST:
             return _build_error(6, f"Could not resolve host: {server.host}")

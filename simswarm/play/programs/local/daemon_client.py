@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.object_json import Json, network_to_json
+from simswarm.docker.api.object_json import network_to_json
 from simswarm.docker.api.versions import get_default_api
 from simswarm.docker.flags import ParsedArguments
 from simswarm.play.program import Invocation
@@ -20,6 +20,7 @@ from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_views import find_container
 from simswarm.serve.endpoints.network_views import GATEWAY_BRIDGE, PREDEFINED, add_local_network
 from simswarm.serve.request import ApiRequest
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
 
 
@@ -53,7 +54,7 @@ class DaemonClient:
         route: str,
         ref: str = "",
         query: Mapping[str, str] | None = None,
-        body: Json | None = None,
+        body: JsonObject | None = None,
     ) -> Any:
         """Call a handler, and return its decoded response, or None if the response is empty.
 
@@ -81,7 +82,7 @@ class DaemonClient:
         return container.state.running and is_known and self.request.host.node is not None
 
     def _build_request(
-        self, route: str, ref: str, query: Mapping[str, str], body: Json | None
+        self, route: str, ref: str, query: Mapping[str, str], body: JsonObject | None
     ) -> ApiRequest:
         method, pattern = route.split()
         path = pattern.replace("{ref:path}", "{ref}").replace("{ref}", ref)

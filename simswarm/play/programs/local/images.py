@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments
 from simswarm.docker.units import SHORT_ID, format_api_timestamp, format_go_time, format_time_ago
 from simswarm.play.program import Invocation
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient, encode_filters
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.model.image_names import repository
 
@@ -41,7 +41,7 @@ async def _list_images(invocation: Invocation, parsed: ParsedArguments) -> int:
     return 0
 
 
-def _build_rows(image: Json, now: Instant, *, truncate: bool) -> Iterator[Json]:
+def _build_rows(image: JsonObject, now: Instant, *, truncate: bool) -> Iterator[JsonObject]:
     """Yield a row for each tag of an image, or for each digest if it has no tag."""
     digests = dict(reference.split("@") for reference in image["RepoDigests"] or ())
     names = [

@@ -5,7 +5,6 @@ Source: docker/cli cli/command/system/info.go.
 
 from __future__ import annotations
 
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.versions import get_default_api
 from simswarm.docker.client.commands.info import format_swarm_section
 from simswarm.docker.client.go_types import decode_go_value
@@ -15,6 +14,7 @@ from simswarm.play.program import Invocation
 from simswarm.play.programs.local.command import define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient
 from simswarm.swarm.base.gotemplate import parse_template, render, to_json
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.versions import OLDEST, version
 
 
@@ -34,7 +34,7 @@ async def _print_info(invocation: Invocation, parsed: ParsedArguments) -> int:
     return 0
 
 
-def _build_template_fields(swarm: Json, client: str) -> Json:
+def _build_template_fields(swarm: JsonObject, client: str) -> JsonObject:
     """Add the counts that the API omits if they are zero, and make durations print as in Go."""
     fields = swarm | {count: swarm.get(count, 0) for count in ("Nodes", "Managers")}
     if "Cluster" not in swarm:
@@ -43,7 +43,7 @@ def _build_template_fields(swarm: Json, client: str) -> Json:
     return fields | {"Cluster": swarm["Cluster"] | {"Spec": spec}}
 
 
-def _format_info(info: Json, client_release: str) -> str:
+def _format_info(info: JsonObject, client_release: str) -> str:
     plugins = info["Plugins"]
     lines = [
         "Client:",

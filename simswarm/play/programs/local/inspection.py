@@ -11,7 +11,6 @@ from contextlib import suppress
 from functools import partial
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.objects import GO_TYPES, render_object
 from simswarm.docker.errors import FROM_DAEMON, format_template_error
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments, go_quote
@@ -19,6 +18,7 @@ from simswarm.play.program import FAILURE, CommandError, Invocation
 from simswarm.play.programs.local.command import LocalCommand, define_command
 from simswarm.play.programs.local.daemon_client import DaemonClient
 from simswarm.swarm.base.gotemplate import BadTemplate, parse_template, render, to_json
+from simswarm.swarm.base.json_types import JsonObject
 
 _ROUTES: Mapping[str, str] = {
     "container": "GET /containers/{ref}/json",
@@ -47,7 +47,7 @@ async def _inspect(invocation: Invocation, parsed: ParsedArguments, *, kind: str
     """Print objects of one kind, or of any kind, followed by the errors."""
     client, template = DaemonClient(invocation), parsed.last("format") or ""
     parse_template(template)
-    objects, errors = list[tuple[str, Json]](), list[str]()
+    objects, errors = list[tuple[str, JsonObject]](), list[str]()
     for name in parsed.args:
         try:
             found = await _find_object(client, name, kind, verbose=parsed.is_set("verbose"))
@@ -71,7 +71,7 @@ async def _inspect(invocation: Invocation, parsed: ParsedArguments, *, kind: str
 
 async def _find_object(
     client: DaemonClient, name: str, only_kind: str | None, *, verbose: bool
-) -> tuple[str, Json] | None:
+) -> tuple[str, JsonObject] | None:
     """Return the kind and the JSON of the first object with this name or id prefix."""
     is_manager = client.request.node.manager is not None
     kinds = [kind for kind in _ROUTES if is_manager or kind not in _MANAGER_KINDS]
@@ -87,7 +87,7 @@ async def _find_object(
 
 
 async def _print_with_template(
-    invocation: Invocation, template: str, objects: Sequence[tuple[str, Json]]
+    invocation: Invocation, template: str, objects: Sequence[tuple[str, JsonObject]]
 ) -> list[str]:
     """Print one line for each object, and return the errors."""
     errors = []
@@ -99,7 +99,7 @@ async def _print_with_template(
     return errors
 
 
-def _render(invocation: Invocation, template: str, kind: str, item: Json) -> str:
+def _render(invocation: Invocation, template: str, kind: str, item: JsonObject) -> str:
     """Render a template with the fields of the Go struct, or else with the keys of the JSON."""
     with suppress(BadTemplate):
         if kind in GO_TYPES:

@@ -10,7 +10,6 @@ from contextlib import suppress
 from functools import partial
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.docker.api.object_json import Json
 from simswarm.docker.api.service_json import mount_to_json
 from simswarm.docker.flags import Flag, FlagSet, ParsedArguments
 from simswarm.docker.values import parse_key_value, parse_mount, parse_published_ports
@@ -33,6 +32,7 @@ from simswarm.play.programs.local.logs import LogPrinter, LogSelection
 from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_shells import build_container_shell
 from simswarm.serve.session import WATCH_PERIOD
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.image_names import (
     find_reference_error,
     is_image_name,
@@ -93,7 +93,7 @@ async def _create_container(
     return client.find_container(created["Id"])
 
 
-def _build_container_config(invocation: Invocation, parsed: ParsedArguments) -> Json:
+def _build_container_config(invocation: Invocation, parsed: ParsedArguments) -> JsonObject:
     image, *words = parsed.args
     entrypoint = parsed.last("entrypoint")
     network = parsed.last("network") or parsed.last("net") or "default"
@@ -121,8 +121,8 @@ def _build_container_config(invocation: Invocation, parsed: ParsedArguments) -> 
     }
 
 
-def _build_port_bindings(parsed: ParsedArguments) -> Json:
-    bindings: Json = {}
+def _build_port_bindings(parsed: ParsedArguments) -> JsonObject:
+    bindings: JsonObject = {}
     for ports in parsed.convert_all("publish", partial(parse_published_ports, with_host=True)):
         for port in ports:
             binding = {"HostIp": "", "HostPort": str(port.published or "")}

@@ -22,7 +22,7 @@ from simswarm.swarm.base.engine import ContainerFile
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.image_names import normalize_image_reference, shorten_digest
 from simswarm.worlds.sim.machine.containers import Container
-from simswarm.worlds.sim.traffic.requests import REFUSED, UNKNOWN_HOST, Outcome, Route
+from simswarm.worlds.sim.traffic.requests import REFUSED, UNKNOWN_HOST, RequestOutcome, Route
 
 DEFAULT_TIMEOUT: Duration = 5 * SECOND
 _LOOPBACK = "127.0.0.1"
@@ -35,7 +35,7 @@ class Sender(Protocol):
     def resolve(self, host: str) -> str | None:
         """Return an IP address of a host, or None if the host is unknown."""
 
-    async def send(self, host: str, port: int, timeout: Duration) -> Outcome:
+    async def send(self, host: str, port: int, timeout: Duration) -> RequestOutcome:
         """Send one request, and return its outcome."""
 
     def save(self, path: str, text: str) -> None:
@@ -56,12 +56,12 @@ class NodeSender:
         node = addresses.find_node(host)
         return None if node is None else addresses.get_ip(node)
 
-    async def send(self, host: str, port: int, timeout: Duration) -> Outcome:
+    async def send(self, host: str, port: int, timeout: Duration) -> RequestOutcome:
         """Send a request to a container of `docker run`, which needs no event, or to the swarm."""
         session, source = self.invocation.playground.session, self.invocation.node
         node = source if host in _LOCAL_HOSTS else session.addresses.find_node(host)
         if node is None:
-            return Outcome(error=UNKNOWN_HOST)
+            return RequestOutcome(error=UNKNOWN_HOST)
         if publisher := await _find_publishing_container(self.invocation, node, port):
             container, target = publisher
             return _connect_directly(node, container, container.config.name, target)
@@ -106,7 +106,9 @@ class TaskSender:
             raise UnknownLookup(f"traffic to {host}, which is outside the swarm")
         return next(iter(addresses), None)
 
-    async def send(self, host: str, port: int | Literal["ping"], timeout: Duration) -> Outcome:
+    async def send(
+        self, host: str, port: int | Literal["ping"], timeout: Duration
+    ) -> RequestOutcome:
         """Send one request or ping, and return its outcome."""
         session, node = self.request.session, self.invocation.node
         address = self.resolve(host)
@@ -114,7 +116,9 @@ class TaskSender:
             config = container.config
             name = f"{config.service}.{config.slot or node}" if config.task else config.name
             return (
-                Outcome(node) if port == "ping" else _connect_directly(node, container, name, port)
+                RequestOutcome(node)
+                if port == "ping"
+                else _connect_directly(node, container, name, port)
             )
         if address and session.addresses.find_node(address):
             if port == "ping":
@@ -186,17 +190,19 @@ async def _find_publishing_container(
     return None
 
 
-def _connect_directly(node: str, container: Container, name: str, port: int) -> Outcome:
+def _connect_directly(node: str, container: Container, name: str, port: int) -> RequestOutcome:
     """Return the outcome of a request that passes through none of the swarm's networks."""
     config = container.config
     if not container.forecast.is_server or (config.task and not container.listening):
-        return Outcome(node, error=REFUSED, cause=f"{name} runs no server")
+        return RequestOutcome(node, error=REFUSED, cause=f"{name} runs no server")
     if not container.forecast.listens_on(port):
-        return Outcome(node, error=REFUSED, cause=f"{name} doesn't listen on port {port}")
-    return Outcome(node, Route(node=node), callee=config.service, task=name, image=config.image)
+        return RequestOutcome(node, error=REFUSED, cause=f"{name} doesn't listen on port {port}")
+    return RequestOutcome(
+        node, Route(node=node), callee=config.service, task=name, image=config.image
+    )
 
 
-def format_body(invocation: Invocation, outcome: Outcome) -> str:
+def format_body(invocation: Invocation, outcome: RequestOutcome) -> str:
     """Return the body of a response, which names the task, its node and its image."""
     task, node = outcome.task, outcome.route.node
     committed = invocation.playground.session.runner.state.committed

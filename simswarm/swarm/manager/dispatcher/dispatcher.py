@@ -24,7 +24,7 @@ from functools import partial
 from typing import NamedTuple
 
 from simswarm.swarm.base.effects import Address, Channel, Identity, Outbox, TimerKey
-from simswarm.swarm.base.engine import CallSecretDriver, Failed, Outcome, SecretPayload
+from simswarm.swarm.base.engine import CallSecretDriver, EngineOutcome, Failed, SecretPayload
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
@@ -101,7 +101,7 @@ class SecretDrivers:
             request = _SecretRequest(session, stream, secret, task)
             self._requests[self._out.run_engine(command, OWNER)] = request
 
-    def on_result(self, id: int, outcome: Outcome) -> _SecretRequest | None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> _SecretRequest | None:
         """Pass a driver's response to its stream. Return the request, or None if cancelled."""
         request = self._requests.pop(id, None)
         if request is not None:
@@ -123,7 +123,7 @@ class SecretDrivers:
         self._requests.clear()
 
 
-def _validate_secret_payload(outcome: Outcome) -> tuple[SecretPayload | None, str]:
+def _validate_secret_payload(outcome: EngineOutcome) -> tuple[SecretPayload | None, str]:
     """Return the driver's secret and an empty string, or None and an error message."""
     if isinstance(outcome, Failed):
         return None, outcome.error
@@ -248,7 +248,7 @@ class Dispatcher(ControlLoop):
         elif kind == "orphan" and self._down.pop(node_id, None) is not None:
             self._orphan_node_tasks(node_id)
 
-    def on_result(self, id: int, outcome: Outcome) -> None:
+    def on_result(self, id: int, outcome: EngineOutcome) -> None:
         """Handle a secret driver's response, and send the assignments if none is outstanding."""
         request = self._drivers.on_result(id, outcome)
         if (

@@ -26,7 +26,7 @@ from simswarm.swarm.base.engine import (
     ContainerConfig,
     ContainerEventPayload,
     ContainerInfo,
-    Outcome,
+    EngineOutcome,
 )
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.machine.checks.refusal import Refusal, build_exec_error
@@ -49,7 +49,7 @@ class EngineSink(Protocol):
         """Convert a simulated time to the node's wall-clock time."""
         ...
 
-    def on_engine_result(self, id: int, outcome: Outcome) -> None:
+    def on_engine_result(self, id: int, outcome: EngineOutcome) -> None:
         """Called when an engine command has completed, with the command's outcome."""
         ...
 

@@ -42,9 +42,9 @@ from simswarm.swarm.base.engine import (
     CreateContainer,
     Done,
     EngineCommand,
+    EngineOutcome,
     Failed,
     ListContainers,
-    Outcome,
     PullImage,
     ReadLog,
     RemoveContainer,
@@ -105,7 +105,7 @@ they keep running.
 _UNHEALTHY_TEXT = "unhealthy container"
 
 
-Script = Generator[Duration, None, Outcome | None]
+Script = Generator[Duration, None, EngineOutcome | None]
 """A generator that executes an engine command.
 
 It yields the delay until its next step, and returns the command's outcome, or None if a later event
@@ -248,7 +248,7 @@ class Engine:
         else:
             self._env.call_in(delay, self._advance_operation, operation)
 
-    def _complete_operation(self, operation: _PendingEngineCommand, outcome: Outcome) -> None:
+    def _complete_operation(self, operation: _PendingEngineCommand, outcome: EngineOutcome) -> None:
         """Complete a command: report its outcome and delayed events, then start the next one."""
         if operation.is_finished:
             return

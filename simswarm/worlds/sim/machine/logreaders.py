@@ -10,7 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simswarm.swarm.base.engine import ContainerLogBatch, Done, Failed, LogLine, Outcome, ReadLog
+from simswarm.swarm.base.engine import (
+    ContainerLogBatch,
+    Done,
+    EngineOutcome,
+    Failed,
+    LogLine,
+    ReadLog,
+)
 from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import Container, EngineSink
@@ -82,7 +89,7 @@ class LogReaders:
         if not command.follow or (container.ran and not container.running):
             self._finish_reader(id, Done(container=container.id))
 
-    def _finish_reader(self, id: int, outcome: Outcome) -> None:
+    def _finish_reader(self, id: int, outcome: EngineOutcome) -> None:
         if self._open.pop(id, None) is not None:
             self._sink.on_engine_result(id, outcome)
 

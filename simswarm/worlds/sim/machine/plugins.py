@@ -18,8 +18,8 @@ from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
     Done,
+    EngineOutcome,
     Failed,
-    Outcome,
     SecretPayload,
     VolumeOperation,
 )
@@ -64,7 +64,7 @@ Request = CallVolumePlugin | CallSecretDriver
 
 def call_plugin(
     plugins: Plugins, command: Request, now: Instant, entropy: Entropy
-) -> Generator[Duration, None, Outcome]:
+) -> Generator[Duration, None, EngineOutcome]:
     """Simulate a plugin call: yield its duration, then return its outcome."""
     plugin: VolumePlugin | SecretDriver | None
     match command:
@@ -81,7 +81,7 @@ def call_plugin(
     return _simulate_secret_call(plugins.secrets.get(command.driver), command)
 
 
-def _simulate_volume_call(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
+def _simulate_volume_call(plugin: VolumePlugin | None, command: CallVolumePlugin) -> EngineOutcome:
     if plugin is None:
         return _plugin_not_found(command.plugin)
     if command.operation in plugin.fails:
@@ -91,7 +91,7 @@ def _simulate_volume_call(plugin: VolumePlugin | None, command: CallVolumePlugin
     return Done()
 
 
-def _simulate_secret_call(driver: SecretDriver | None, command: CallSecretDriver) -> Outcome:
+def _simulate_secret_call(driver: SecretDriver | None, command: CallSecretDriver) -> EngineOutcome:
     if driver is None:
         return _plugin_not_found(command.driver)
     if command.secret in driver.missing:

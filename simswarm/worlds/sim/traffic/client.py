@@ -23,8 +23,8 @@ from simswarm.worlds.sim.traffic.requests import (
     ALL_DROPPED,
     BY_PORT,
     NO_ENTRY,
-    Outcome,
     Request,
+    RequestOutcome,
     Route,
 )
 from simswarm.worlds.sim.traffic.routing import Destination, Name, PublishedPort
@@ -48,7 +48,7 @@ class SimulatedClient:
     balancer: Balancer | None = None
     """The external load balancer, or None if the client picks a live node directly."""
 
-    def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
+    def send(self, request: Request, on_outcome: Callable[[RequestOutcome], None]) -> None:
         """Send a request, and report its outcome."""
         self._drop_connections_of_lost_nodes()
         self.expect(request)
@@ -92,7 +92,9 @@ class SimulatedClient:
             self.servers, spec, self.entropy, lambda outcome: on_result(not outcome.error)
         ).start()
 
-    def _report_outcome(self, on_outcome: Callable[[Outcome], None], outcome: Outcome) -> None:
+    def _report_outcome(
+        self, on_outcome: Callable[[RequestOutcome], None], outcome: RequestOutcome
+    ) -> None:
         # The calls are left out, because a traced request keeps more of them.
         self.servers.world.add_step(outcome.entry, outcome.build_step(with_calls=False))
         on_outcome(outcome)
@@ -111,9 +113,9 @@ class SimulatedClient:
                 return host.name
         return ""
 
-    def _build_no_entry_outcome(self, request: Request) -> Outcome:
+    def _build_no_entry_outcome(self, request: Request) -> RequestOutcome:
         callee = self.servers.get_service_name(_build_destination(request))
-        return Outcome(
+        return RequestOutcome(
             error=NO_ENTRY,
             cause=NO_ENTRY if self.balancer is None else ALL_DROPPED,
             culprit=None if self.balancer is None else "balancer",

@@ -39,7 +39,7 @@ from simswarm.worlds.sim.traffic.requests import (
     UNKNOWN_HOST,
     BrokenConnection,
     Culprit,
-    Outcome,
+    RequestOutcome,
     Route,
 )
 from simswarm.worlds.sim.traffic.routing import (
@@ -263,7 +263,7 @@ class Exchange:
         servers: ServerLookup,
         spec: RequestSpec,
         entropy: Entropy,
-        on_outcome: Callable[[Outcome], None],
+        on_outcome: Callable[[RequestOutcome], None],
     ) -> None:
         self.spec = spec
         self._servers, self._entropy, self._on_outcome = servers, entropy, on_outcome
@@ -272,7 +272,7 @@ class Exchange:
         self.deadline = self._sent + spec.timeout
         self.is_reported = False
         """True once the outcome has been reported to the caller."""
-        self.calls: list[Outcome] = []
+        self.calls: list[RequestOutcome] = []
         self.open_call: Exchange | None = None
         """The downstream call that the server is waiting for, if any."""
         self._script: Script | None = None
@@ -321,13 +321,13 @@ class Exchange:
             self._script = self._send_tcp_reset()
             self.resume()
 
-    def outcome(self, error: str) -> Outcome:
+    def outcome(self, error: str) -> RequestOutcome:
         """Build the request's outcome from its current state and the given error."""
         spec, connection, calls = self.spec, self._connection, self.calls
         if self.open_call is not None:
             calls = [*calls, self.open_call.outcome(error)]
         server = None if connection is None else connection.server
-        return Outcome(
+        return RequestOutcome(
             entry=spec.node,
             route=self._route,
             error=error,

@@ -74,7 +74,7 @@ class Route(NamedTuple):
     """The node that has this address, according to the peer table."""
 
 
-class Outcome(NamedTuple):
+class RequestOutcome(NamedTuple):
     """The outcome of a request or of a call. `error` is empty if it succeeded."""
 
     entry: str = ""
@@ -97,7 +97,7 @@ class Outcome(NamedTuple):
     sent: Instant = 0
     stuck_since: Instant = 0
     """The time at which `cause` first occurred. Like `sent`, in kernel time; 0 in live runs."""
-    calls: tuple[Outcome, ...] = ()
+    calls: tuple[RequestOutcome, ...] = ()
     """The task's downstream calls: all if the request is traced, otherwise only the last."""
     culprit: Culprit | None = None
     """The kind of `cause`, if it is one that reports explain further."""
@@ -110,7 +110,7 @@ class Outcome(NamedTuple):
         return (*self[:-3], calls)
 
     @property
-    def root_cause_outcome(self) -> Outcome:
+    def root_cause_outcome(self) -> RequestOutcome:
         """The outcome of the call, at any depth, that was the root cause of the failure."""
         outcome = self
         while not outcome.cause and outcome.calls and outcome.calls[-1].error:
@@ -130,7 +130,7 @@ class BrokenConnection(NamedTuple):
 class Client(Protocol):
     """Sends the requests of one flow."""
 
-    def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
+    def send(self, request: Request, on_outcome: Callable[[RequestOutcome], None]) -> None:
         """Send a request; `on_outcome` is called once, now or later."""
         ...
 

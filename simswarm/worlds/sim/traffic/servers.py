@@ -40,7 +40,13 @@ from simswarm.worlds.sim.traffic.exchange import (
     Script,
 )
 from simswarm.worlds.sim.traffic.polling import DIAL_TIMEOUT, PolledRoutes
-from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
+from simswarm.worlds.sim.traffic.requests import (
+    REFUSED,
+    SERVER_ERROR,
+    UNKNOWN_HOST,
+    RequestOutcome,
+    Route,
+)
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
 from simswarm.worlds.sim.traffic.tcp import Path, get_routing_tables
 from simswarm.worlds.sim.world import World
@@ -397,7 +403,7 @@ class Server:
             report(True)
             return
 
-        def on_outcome(outcome: Outcome) -> None:
+        def on_outcome(outcome: RequestOutcome) -> None:
             self._servers.world.add_step(self.node, outcome.build_step(with_calls=True))
             if not self.container.running:
                 return
@@ -606,7 +612,7 @@ class Server:
         exchange.open_call.start()
         return True
 
-    def _on_call_ended(self, exchange: Exchange, outcome: Outcome) -> None:
+    def _on_call_ended(self, exchange: Exchange, outcome: RequestOutcome) -> None:
         if self.container.running:
             exchange.open_call = None
             if not exchange.spec.context.is_traced:
@@ -614,12 +620,12 @@ class Server:
             exchange.calls.append(outcome)
             exchange.resume()
 
-    def _build_no_destination_outcome(self, name: str) -> Outcome:
+    def _build_no_destination_outcome(self, name: str) -> RequestOutcome:
         callee = self._servers.get_service_name(Name(name, self._networks))
         cause = f"{self.service} knows no task of {name}"
         if self._routes is not None and (reason := self._routes.explain_missing(name)):
             cause = f"{cause}: {reason}"
-        return Outcome(
+        return RequestOutcome(
             self.node,
             error=SERVER_ERROR,
             cause=cause,

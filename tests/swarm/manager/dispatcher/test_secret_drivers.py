@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.swarm.base.engine import CallSecretDriver, Done, Failed, Outcome, SecretPayload
+from simswarm.swarm.base.engine import CallSecretDriver, Done, EngineOutcome, Failed, SecretPayload
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import Secret, TaskState
@@ -29,7 +29,7 @@ def opened(*tasks) -> Bench:
     return bench
 
 
-def answer(bench: Bench, outcome: Outcome) -> CallSecretDriver:
+def answer(bench: Bench, outcome: EngineOutcome) -> CallSecretDriver:
     id = min(bench.commands)
     command = bench.commands.pop(id)
     bench.dispatcher.on_result(id, outcome)
