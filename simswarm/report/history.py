@@ -1,9 +1,10 @@
-"""Turns a trace into intervals (faults, containers, Raft roles), and a series for each service.
+"""Turns a trace into intervals (faults, containers, roles, secrets, …), and each service's series.
 
 The story, the table of services, the plots, the viewer and `explain` all read these instead of
 working them out for themselves, so they can't disagree. The worlds record when a fault ends, and
 the end of each container that a crash kills (`worlds/sim/fault_log.py`), so a new kind of fault
-needs no code here.
+needs no code here. A crash also ends the node's Raft role and everything that its dockerd held in
+memory. No record says so, and this is the only module that infers it.
 
 Times are in nanoseconds. The `end` of an interval is None while it lasts.
 """
@@ -13,12 +14,13 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 
 _NODE_OBJECT_KINDS = ("node.state", "node.role", "node.availability", "node.removed")
+_Key = TypeVar("_Key")
 
 
 @dataclass(slots=True)
@@ -58,6 +60,61 @@ class RoleSpan:
     term: int
     start: Instant
     end: Instant | None = None
+
+
+@dataclass(slots=True)
+class MemorySpan:
+    """The interval in which a node's dockerd held something in memory, such as a secret."""
+
+    record: TraceRecord
+    """The record that began the interval, such as `secret.delivered`."""
+    end: Instant | None = None
+
+
+class _NodeMemory:
+    """The spans of one node that haven't ended."""
+
+    def __init__(self) -> None:
+        self.secrets: dict[tuple[str, str], MemorySpan] = {}
+        """The secrets and configs, by their type and name."""
+        self.attachments: dict[str, MemorySpan] = {}
+        """The attachments to overlay networks, by network."""
+        self.listings: defaultdict[str, dict[str, MemorySpan]] = defaultdict(dict)
+        """The service discovery entries, by network and task id."""
+
+    def leave_network(self, network: str, t: Instant) -> None:
+        """End the attachment to a network, and the entries of its tasks."""
+        _end_span(self.attachments, network, t)
+        for span in self.listings.pop(network, {}).values():
+            span.end = t
+
+    def lose_all(self, t: Instant) -> None:
+        """End every span, because the node has crashed."""
+        for key in list(self.secrets):
+            _end_span(self.secrets, key, t)
+        for network in [*self.attachments, *self.listings]:
+            self.leave_network(network, t)
+
+
+def _begin_span(
+    held: dict[_Key, MemorySpan], key: _Key, record: TraceRecord, spans: list[MemorySpan]
+) -> None:
+    """Add a new span to `held` and `spans`, unless the node already holds this key."""
+    if key not in held:
+        held[key] = MemorySpan(record)
+        spans.append(held[key])
+
+
+def _end_span(held: dict[_Key, MemorySpan], key: _Key, t: Instant) -> None:
+    if span := held.pop(key, None):
+        span.end = t
+
+
+def is_end_of_raft_member(record: TraceRecord) -> bool:
+    """Return True if the record's node has no running Raft member after this record."""
+    if record.kind == "node.manager":
+        return bool(record.get("action") == "stop")
+    return record.kind in ("process.crash", "node.left", "node.failed")
 
 
 class ServiceCount(NamedTuple):
@@ -243,6 +300,15 @@ class RunHistory:
         """The role of each manager whose Raft member is running or paused."""
         self.outages: dict[str, TraceRecord] = {}
         """The `process.crash` or `process.pause` of each node that is down or paused."""
+        self.secrets: list[MemorySpan] = []
+        """The intervals in which nodes held a secret or a config for their tasks."""
+        self.attachments: list[MemorySpan] = []
+        """The intervals in which nodes were attached to an overlay network."""
+        self.listings: list[MemorySpan] = []
+        """The intervals in which nodes had a task in their service discovery tables."""
+        self.without_session: set[str] = set()
+        """The nodes whose session with a manager has ended, and that haven't opened a new one."""
+        self._memory: defaultdict[str, _NodeMemory] = defaultdict(_NodeMemory)
         self._latest: dict[tuple[str, str], TraceRecord] = {}
         """The latest record of each node and kind."""
         self._node_objects: dict[str, dict[str, int]] = {}
@@ -257,6 +323,8 @@ class RunHistory:
         """Extend the intervals with the next record of the trace."""
         node = record.node
         self._latest[node, record.kind] = record
+        if is_end_of_raft_member(record):
+            self._end_role(record)
         match record.kind:
             case "fault.begin":
                 fault = FaultSpan(self._latest[node, record.get("cause")], record.t_ns)
@@ -275,12 +343,17 @@ class RunHistory:
                 role = RoleSpan(node, record.get("role"), record.get("term"), record.t_ns)
                 self.roles.append(role)
                 self.current_roles[node] = role
-            case "node.manager" if record.get("action") == "stop":
-                self._end_role(record)
-            case "node.left" | "node.failed":
-                self._end_role(record)
+            case "secret.delivered" | "secret.removed" | "config.delivered" | "config.removed":
+                self._on_secret_record(record)
+            case "overlay.network" | "overlay.record":
+                self._on_overlay_record(record)
+            case "agent.session" if record.get("to") == "open":
+                self.without_session.discard(node)
+            case "agent.session":
+                self.without_session.add(node)
             case "process.crash":
-                self._end_role(record)
+                self._memory[node].lose_all(record.t_ns)
+                self.without_session.add(node)
                 self.outages[node] = record
             case "process.pause":
                 self.outages[node] = record
@@ -308,6 +381,28 @@ class RunHistory:
             self._down_nodes.add(name)
         elif record.get("to") == "ready":
             self._down_nodes.discard(name)
+
+    def _on_secret_record(self, record: TraceRecord) -> None:
+        object_type, _, step = record.kind.partition(".")
+        held = self._memory[record.node].secrets
+        key = (object_type, record.get(object_type))
+        if step == "delivered":
+            _begin_span(held, key, record, self.secrets)
+        else:
+            _end_span(held, key, record.t_ns)
+
+    def _on_overlay_record(self, record: TraceRecord) -> None:
+        memory = self._memory[record.node]
+        network = record.get("network")
+        match record.kind, record.get("action"):
+            case "overlay.network", "join":
+                _begin_span(memory.attachments, network, record, self.attachments)
+            case "overlay.network", _:
+                memory.leave_network(network, record.t_ns)
+            case "overlay.record", "add":
+                _begin_span(memory.listings[network], record.get("task"), record, self.listings)
+            case _:
+                _end_span(memory.listings[network], record.get("task"), record.t_ns)
 
     def _on_container_record(self, record: TraceRecord) -> None:
         task, action = record.get("task"), record.get("action", None)

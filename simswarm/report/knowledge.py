@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Literal, TypeAlias
 
+from simswarm.report.history import MemorySpan, RunHistory
 from simswarm.swarm.base.trace import TraceRecord
 
 Status: TypeAlias = Literal["listed", "stale", "missing"]
@@ -27,9 +28,15 @@ class Periods:
     """The start and end times of the intervals, alternating, in seconds."""
 
     def set(self, t: float, value: bool) -> None:
-        """TraceRecord that the condition has this value from time `t` on."""
+        """Record that the condition has this value from time `t` on."""
         if value != bool(len(self.changes) % 2):
             self.changes.append(t)
+
+    def add_span(self, span: MemorySpan) -> None:
+        """Record that the condition was true in an interval that follows all earlier ones."""
+        self.set(span.record.t, True)
+        if span.end is not None:
+            self.set(span.end / 1e9, False)
 
     def covers(self, t: float) -> bool:
         """Return True if the condition was true at time `t`."""
@@ -70,32 +77,25 @@ class TaskListings:
         """The periods in which a node was attached to a network, keyed by network and node."""
         self.ended: dict[str, float] = {}
         """Maps a task id to the time at which its container stopped."""
-        for record in records:
-            t, node = record.t, record.node
-            match record.kind:
-                case "overlay.record":
-                    network, id = record.get("network"), record.get("task")
-                    # A task's own node lists it first.
-                    new = ListedTask(id, record.get("name"), record.get("service"), network, node)
-                    listed = self.tasks.setdefault((network, id), new).listed
-                    listed.setdefault(node, Periods()).set(t, record.get("action") == "add")
-                case "overlay.network" if record.get("action") == "join":
-                    nodes = self.attached.setdefault(record.get("network"), {})
-                    nodes.setdefault(node, Periods()).set(t, True)
-                case "overlay.network":
-                    self._record_network_detach(t, node, record.get("network"))
-                case "engine.container" if record.get("action") == "die":
-                    self.ended.setdefault(record.get("task"), t)
-                case "process.crash":
-                    for network in self.attached:
-                        self._record_network_detach(t, node, network)
+        relevant = [record for record in records if record.kind in KINDS]
+        history = RunHistory(relevant)
+        for span in history.attachments:
+            nodes = self.attached.setdefault(span.record.get("network"), {})
+            nodes.setdefault(span.record.node, Periods()).add_span(span)
+        for span in history.listings:
+            self._add_listing(span)
+        for record in relevant:
+            if record.kind == "engine.container" and record.get("action") == "die":
+                self.ended.setdefault(record.get("task"), record.t)
 
-    def _record_network_detach(self, t: float, node: str, network: str) -> None:
-        if node in self.attached[network]:
-            self.attached[network][node].set(t, False)
-        for task in self.tasks.values():
-            if task.network == network and node in task.listed:
-                task.listed[node].set(t, False)
+    def _add_listing(self, span: MemorySpan) -> None:
+        record = span.record
+        network = record.get("network")
+        id = record.get("task")
+        # A task's own node lists it first.
+        new = ListedTask(id, record.get("name"), record.get("service"), network, record.node)
+        listed = self.tasks.setdefault((network, id), new).listed
+        listed.setdefault(record.node, Periods()).add_span(span)
 
     def get_entry_status(self, task: ListedTask, node: str, t: float) -> Status | None:
         """Return the status of a node's service discovery entry for a task at time `t`.

@@ -4,7 +4,7 @@ Periods with an active fault are shaded. A node loses a secret together with its
 crashes. Managers keep all secrets encrypted in their store, but the plot shows a secret on a
 manager only if it was delivered for a task there.
 
-The faults, the roles and the counts of containers come from `history.py`.
+The faults, the roles, the secrets and the counts of containers come from `history.py`.
 """
 
 from __future__ import annotations
@@ -288,29 +288,14 @@ class ExposureSpan(NamedTuple):
 
 def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[ExposureSpan]:
     """Return the intervals in which nodes held secrets or configs, sorted by name and node."""
-    held: dict[tuple[str, str], tuple[float, str]] = {}
-    spans: list[ExposureSpan] = []
-
-    def close(key: tuple[str, str], t: float) -> None:
-        start, service = held.pop(key)
-        spans.append(ExposureSpan(*key, start, t, service))
-
-    for record in records:
-        object_type, _, step = record.kind.partition(".")
-        t, node = max(record.t, 0.0), record.node
-        if record.kind == "process.crash":
-            for key in [key for key in held if key[1] == node]:
-                close(key, t)
-        elif object_type in ("secret", "config"):
-            name = str(record.get(object_type))
-            if object_type == "config":
-                name += " (config)"
-            if step == "delivered":
-                held.setdefault((name, node), (t, record.get("service")))
-            elif (name, node) in held:
-                close((name, node), t)
-    for key in list(held):
-        close(key, end)
+    spans = []
+    for span in RunHistory(records).secrets:
+        record = span.record
+        is_config = record.kind == "config.delivered"
+        name = f"{record.get('config')} (config)" if is_config else record.get("secret")
+        start = max(record.t, 0.0)
+        stop = end if span.end is None else max(span.end / 1e9, 0.0)
+        spans.append(ExposureSpan(name, record.node, start, stop, record.get("service")))
     return sorted(spans)
 
 

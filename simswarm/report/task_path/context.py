@@ -84,7 +84,6 @@ class SwarmContext:
         self._old_node_states: dict[str, str] = {}
         """The state of the previous node object of each machine that has joined again."""
         self._drained: set[str] = set()
-        self._without_session: set[str] = set()
 
     def on_record(self, record: TraceRecord) -> None:
         """Update the state with the next record of the trace."""
@@ -100,10 +99,6 @@ class SwarmContext:
             self._discard_changes_after(record.get("index"))
         elif record.kind == "call" and _SERVICE_WRITE.search(record.get("method")):
             self._on_call(record)
-        elif record.kind == "agent.session" and record.get("to") == "open":
-            self._without_session.discard(record.node)
-        elif record.kind in ("agent.session", "process.crash"):
-            self._without_session.add(record.node)
 
     def _discard_changes_after(self, index: int) -> None:
         """Rebuild the services and nodes from the changes up to Raft index `index`."""
@@ -196,7 +191,9 @@ class SwarmContext:
 
     def describe_missing_session(self, node: str) -> str | None:
         """Return a reason if a node's agent isn't connected to the dispatcher."""
-        return f"{node} has no session with a manager" if node in self._without_session else None
+        if node in self.history.without_session:
+            return f"{node} has no session with a manager"
+        return None
 
     def find_reason_to_stop(self, path: TaskPath) -> str | None:
         """Return the reason why the orchestrator stops or replaces a task now, if it is known."""

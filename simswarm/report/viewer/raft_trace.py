@@ -10,6 +10,7 @@ from bisect import insort
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from simswarm.report.history import is_end_of_raft_member
 from simswarm.report.story import SENTENCES, truncate_to_one_line
 from simswarm.report.viewer.page import Page
 from simswarm.report.viewer.protocol import build_protocol_page
@@ -70,7 +71,7 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[ProtocolStep]:
         first, node = group[0], group[0].node
         if text := describe_fault(first):
             state = None
-            if first.kind in ("process.crash", "node.manager", "node.left"):
+            if is_end_of_raft_member(first):
                 state = states[node] = replace(states[node], role=DOWN)
             steps.append(ProtocolStep(first.t_ns, node, text, state, fault=True))
             continue
