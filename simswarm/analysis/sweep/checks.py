@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -14,7 +13,6 @@ from simswarm.scenario.model.expect import derive_expectation_names
 
 WHOLE_RUN = "the run"
 """The name of the check that accounts for a verdict which no expectation or invariant explains."""
-_UNCONVERGED = re.compile(r"not converged \((.+?)\) within")
 
 
 class CheckResult(NamedTuple):
@@ -43,8 +41,8 @@ def list_checks(run: Run) -> list[CheckResult]:
         value, waited = extract_value(expectation)
         unit = build_axis(run.scenario, name).suffix
         cause = None
-        if value is None and (unconverged := _UNCONVERGED.match(message)):
-            cause = unconverged[1]
+        if value is None and outcome.unconverged:
+            cause = outcome.unconverged
         elif verdict == "fail" and outcome.margin is not None and outcome.margin >= 0:
             # The value belongs to the last of several limits, but another limit was exceeded.
             cause = f"another limit ({outcome.cause})" if outcome.cause else None

@@ -78,6 +78,11 @@ class ExpectationResult(Value, frozen=True):
     """True if the measurement began during an update that had started before the event."""
     quirks: tuple[str, ...] = ()
     """The names of the known behaviors of Docker that kept Swarm waiting at a missed deadline."""
+    unconverged: str = ""
+    """The reason why `converged` failed its `within` limit, such as `web 4/5`.
+
+    It is empty for an event that repeats, because each occurrence has its own.
+    """
 
     @property
     def at(self) -> float | None:

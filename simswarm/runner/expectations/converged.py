@@ -254,6 +254,8 @@ class ConvergedChecker(EventuallyChecker):
         self._remarks: list[str] = []
         self._waits: list[Wait] = []
         """The waits that kept the services from meeting the deadline."""
+        self._unconverged = ""
+        """The reason why the swarm hadn't converged at the missed deadline."""
         self._earlier_updates: list[str] = []
         """The services whose update began before the event, and was in progress at the start."""
         self._doubt = ""
@@ -336,6 +338,8 @@ class ConvergedChecker(EventuallyChecker):
         outcome = replace(self.outcome(), interrupted=bool(self._any_interrupted_period))
         if self.is_overruled:
             return outcome
+        if self.verdict == "fail" and self.check.within is not None:
+            outcome = replace(outcome, unconverged=self._unconverged)
         parts = [outcome.message, *self._remarks]
         if self.verdict == "fail" and outcome.interrupted and not self._interrupted_period:
             parts.append(self._any_interrupted_period)
@@ -404,8 +408,9 @@ class ConvergedChecker(EventuallyChecker):
         else:
             self._remarks = self._span.describe_outdated_tasks()
             self._waits = self._span.find_waits()
+            self._unconverged = self._span.explain_unconverged()
             super().on_deadline_missed(now)
 
     def describe_failure(self) -> str:
         """Return the reason why the swarm hasn't converged."""
-        return f"not converged ({self._span.explain_unconverged()})"
+        return f"not converged ({self._unconverged})"

@@ -61,7 +61,7 @@ class Occurrences:
         if at is None:
             return result
         occurrence = f"occurrence {number} of '{self._id}', at {seconds(at)}"
-        return replace(result, message=f"{occurrence}: {result.message}")
+        return replace(result, message=f"{occurrence}: {result.message}", unconverged="")
 
     def select_worst_result(self, judged: Sequence[ExpectationChecker]) -> ExpectationResult:
         """Return the worst result of the judged occurrences, and count them in its message.
