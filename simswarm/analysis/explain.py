@@ -19,6 +19,7 @@ from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
+from simswarm.worlds.sim.world import as_simulated
 
 AFTERMATH: Duration = 30 * SECOND
 """The time after a request within which gossip usually repairs a stale routing table."""
@@ -146,7 +147,7 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[Tra
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
     """Return the leader's scheduling decision for a pending task, or None if there is none."""
     # A deposed leader behind a partition still considers itself the leader, so the term decides.
-    host = runner.world.hosts.get(runner.state.truth.leader)
+    host = as_simulated(runner.world).hosts.get(runner.state.truth.leader)
     leader = host.node.manager if host is not None and isinstance(host.node, Node) else None
     if leader is None or not leader.is_leader:
         return None

@@ -539,7 +539,7 @@ def watch(
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
     secrets = SwarmSecrets(folder, world.hosts)
     world.on_applied = secrets.on_applied
-    world.observers.append(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
+    world.add_observer(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:

@@ -36,6 +36,7 @@ from simswarm.worlds.sim.digest import (
     find_divergence_interval,
     first_difference,
 )
+from simswarm.worlds.sim.world import as_simulated
 
 
 class Difference(Value, frozen=True):
@@ -141,7 +142,7 @@ def handle_request(request: JsonObject) -> JsonObject:
             runner = ScenarioRunner(
                 scenario, record_steps=window, planted=scenario.x_mutant, shares_objects=False
             )
-            run, steps = runner.run(), tuple(runner.world.recorded_steps)
+            run, steps = runner.run(), tuple(as_simulated(runner.world).recorded_steps)
     else:
         from simswarm.hunt.result import perform
 

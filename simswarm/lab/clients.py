@@ -25,7 +25,7 @@ from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 NEVER_WRITTEN = "0.0"
 ID_STEP = 100
@@ -49,7 +49,7 @@ class LabClients(Clients):
     If the fault plan has no clients, a single client is added for the recovery phase.
     """
 
-    def __init__(self, world: World, plan: Plan, entropy: Entropy) -> None:
+    def __init__(self, world: SimulatedWorld, plan: Plan, entropy: Entropy) -> None:
         # a user's node has no sessions that expire, and the base class must start no clients
         super().__init__(world, replace(plan, clients=0, session_life=0), entropy)
         self.queue: deque[QueuedCommand] = deque()

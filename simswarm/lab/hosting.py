@@ -10,7 +10,7 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.lab.arguments import LabError
 from simswarm.lab.assumptions import Assumes, Clients
 from simswarm.lab.vocabulary import MakeNode, Node, Setup
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 MAX_ELECTION_TIMEOUT = 400
 """The default upper bound of a node's election timeout, in milliseconds."""
@@ -63,7 +63,7 @@ class HostedProgram(Protocol):
 
     @property
     def lab_defaults(self) -> Defaults: ...
-    def lab_group(self, world: World, plan: Plan) -> Group: ...
+    def lab_group(self, world: SimulatedWorld, plan: Plan) -> Group: ...
 
 
 NodeKind: TypeAlias = MakeNode | HostedProgram

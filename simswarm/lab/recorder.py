@@ -102,7 +102,7 @@ class _RecordedTrial(LabTrial):
         thus count as different messages, but a network duplicate doesn't.
         """
         self._is_healing = False
-        self.world.observers.append(self)
+        self.world.add_observer(self)
 
     def boot(self, setup: Setup) -> Node:
         return (_RecordedProgram if self.group else _RecordedNode)(super().boot, setup, self)

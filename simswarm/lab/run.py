@@ -346,9 +346,10 @@ class LabTrial(Trial):
         self.inspector = LabInspector(self.group)
         self.nemesis = Nemesis(world, replace(plan, transport=transport), self.inspector)
         self._sharing = SharingChecker()
-        world.observers.extend((self.watch, self.nemesis))
+        world.add_observer(self.watch)
+        world.add_observer(self.nemesis)
         if UNSHARED not in self._ignore:
-            world.observers.append(self._sharing)
+            world.add_observer(self._sharing)
         members = tuple(Member(n, name, name) for n, name in enumerate(plan.names, 1))
         for name in plan.names:
             world.add(NodeConfig(name, name, NodeRole.MANAGER, (), members))

@@ -29,7 +29,7 @@ from simswarm.lab.vocabulary import View
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, WriteMode
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 ENDLESS = "no endless loop"
 STEPS_PER_CALL = 20
@@ -39,7 +39,7 @@ EMPTY_VIEW = View(0, False, [], 0)
 class ViewChecker:
     """Checks each node's reported state for Raft safety violations, and detects livelocks."""
 
-    def __init__(self, world: World, step_limit: int, ignore: Collection[str]) -> None:
+    def __init__(self, world: SimulatedWorld, step_limit: int, ignore: Collection[str]) -> None:
         self._world, self._step_limit, self._ignore = world, step_limit, ignore
         self.periodic_callback: Callable[[], None] | None = None
         """Called after every `STEPS_PER_CALL` steps."""
@@ -264,7 +264,7 @@ class LabInspector(MemberInspector):
         self._before: dict[str, View] = {}
         self._response_counts: dict[str, int] = {}
 
-    def find_leader(self, world: World) -> str:
+    def find_leader(self, world: SimulatedWorld) -> str:
         """Return the name of the leader with the highest term, or an empty string if there is none.
 
         If no node reports its Raft state, return the node that has sent the most client responses.

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from http import HTTPStatus
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.runner.state.view import ClusterView
@@ -61,7 +61,7 @@ class Upstream(NamedTuple):
 class LiveClient:
     """The client that sends the requests of one traffic flow in a live run."""
 
-    world: RealTimeWorld[Any]
+    world: RealTimeWorld
     view: ClusterView
     name: str
     flow: Flow

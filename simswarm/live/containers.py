@@ -30,11 +30,12 @@ from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec
 from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.stub.role import CALL_PORT, Application, Call, Callee
 from simswarm.worlds.sim.distributions import U32, sampler
-from simswarm.worlds.sim.machine.images import find_matching_image_name
+from simswarm.worlds.sim.machine.images import Images, find_matching_image_name
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 if TYPE_CHECKING:
-    from simswarm.live.hosts.task_images import RealImage
+    from simswarm.live.hosts.fleet import Fleet
+    from simswarm.live.hosts.task_images import RealImage, TaskImages
 
 SAMPLES = 256
 """The number of quantiles used to approximate the duration distribution in a `takes` setting."""
@@ -42,7 +43,7 @@ _PROXY_PORT = re.compile(r"traefik\..*\.port=(\d+)$|caddy.*upstreams\D*(\d+)")
 
 
 def prepare_containers(
-    world: RealTimeWorld[Any], scenario: Scenario, say: Callable[[str], None]
+    world: RealTimeWorld, scenario: Scenario, say: Callable[[str], None]
 ) -> None:
     """Load all images that a scenario may use into the hosts; do nothing with `--engine none`.
 
@@ -51,11 +52,16 @@ def prepare_containers(
     """
     for name, image in scenario.images.items():
         world.images.set(name, build_simulated_image(image))
-    _load_images_into_hosts(world, scenario, list_runnable_services(scenario), say, only_adds=False)
+    if world.fleet is None or world.task_images is None:
+        return
+    services = list_runnable_services(scenario)
+    _load_images_into_hosts(
+        world.fleet, world.task_images, world.images, scenario, services, say, only_adds=False
+    )
 
 
 def prepare_services(
-    world: RealTimeWorld[Any], specs: Iterable[ServiceSpec], say: Callable[[str], None]
+    fleet: Fleet, task_images: TaskImages, specs: Iterable[ServiceSpec], say: Callable[[str], None]
 ) -> None:
     """Load the images of additional services into the hosts of a running swarm.
 
@@ -67,32 +73,33 @@ def prepare_services(
         Unavailable: an engine fails, or the name of a new image has a digest.
     """
     services = [KnownService(spec.name, 0, [spec]) for spec in specs]
-    _load_images_into_hosts(world, Scenario(simswarm=1, name="more"), services, say, only_adds=True)
+    scenario = Scenario(simswarm=1, name="more")
+    _load_images_into_hosts(fleet, task_images, Images(), scenario, services, say, only_adds=True)
 
 
 def _load_images_into_hosts(
-    world: RealTimeWorld[Any],
+    fleet: Fleet,
+    task_images: TaskImages,
+    behaviours: Images,
     scenario: Scenario,
     services: Sequence[KnownService],
     say: Callable[[str], None],
     *,
     only_adds: bool,
 ) -> None:
-    if world.fleet is None or world.task_images is None:
-        return
     real, images = {}, []
     planner = StubPlanner(scenario, services)
     for name in image_names(scenario, services):
         local_name = resolve_local_image_name(name, scenario)
         # A scenario's verdict requires that no host lacks an image, so its run skips none.
-        if found := world.task_images.copy(local_name, say, skips_down_hosts=only_adds):
+        if found := task_images.copy(local_name, say, skips_down_hosts=only_adds):
             real[name] = found
-        copy, behaviour = found.copy if found else "", world.images.of(name)
+        copy, behaviour = found.copy if found else "", behaviours.of(name)
         programs, check = planner.list_program_paths(name), planner.check(name)
         images.append(commands.Image(name, behaviour, copy, programs, check, local_name != name))
     command = commands.UseServices(tuple(planner.services(real)), only_adds)
-    world.fleet.ask_all_hosts(lambda host: command, NoneType)
-    world.task_images.use(commands.UseImages(tuple(images), only_adds))
+    fleet.ask_all_hosts(lambda host: command, NoneType)
+    task_images.use(commands.UseImages(tuple(images), only_adds))
 
 
 def list_runnable_services(scenario: Scenario) -> list[KnownService]:

@@ -7,8 +7,6 @@ state by the simulation's rules, so a stub needs no access to Docker's API.
 
 from __future__ import annotations
 
-from typing import Any
-
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.view import ClusterView
@@ -28,9 +26,7 @@ PERIOD: Duration = 100 * MILLISECOND
 class Outlooks:
     """Periodically sends each host the swarm state that its stub containers depend on."""
 
-    def __init__(
-        self, world: RealTimeWorld[Any], view: ClusterView, inferred: InferenceResult
-    ) -> None:
+    def __init__(self, world: RealTimeWorld, view: ClusterView, inferred: InferenceResult) -> None:
         self._world, self._view, self._inferred = world, view, inferred
         self._directory = ServiceDirectory(view, inferred)
         self._sent: dict[tuple[str, str], SwarmView] = {}

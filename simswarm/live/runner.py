@@ -28,7 +28,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from types import NoneType
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import TYPE_CHECKING, Literal
 
 from simswarm.check.invariant import Invariant, stop_invariants
 from simswarm.check.raft.safety import WAL, TrackedLog, decode_record_headers
@@ -67,7 +67,6 @@ from simswarm.swarm.raft import Role
 from simswarm.worlds.live.control import StrategyFile
 from simswarm.worlds.live.guest.commands import MakeDirectories
 from simswarm.worlds.live.watch import RaftActivity, RaftBootEvent, RaftStepEvent, RaftWriteEvent
-from simswarm.worlds.sim.world import World
 
 if TYPE_CHECKING:
     from simswarm.live.traffic import LiveTraffic
@@ -96,14 +95,13 @@ class RealTimeRunner(ScenarioRunner):
     def __init__(
         self,
         scenario: Scenario,
-        world: RealTimeWorld[Any],
+        world: RealTimeWorld,
         *,
         until: Duration | None = None,
         allow_privileges: bool = False,
     ) -> None:
         """Create a runner; `allow_privileges` gives containers privileged access to hosts."""
-        # `support.py` has refused what only a simulated world can do.
-        super().__init__(scenario, until=until, world=cast("World", world))
+        super().__init__(scenario, until=until, world=world)
         self._live = world
         self.simulation.timeline.lateness = world.lateness
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
@@ -564,7 +562,7 @@ def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
 
 
 @contextmanager
-def add_host_fault_to_errors(world: RealTimeWorld[Any]) -> Iterator[None]:
+def add_host_fault_to_errors(world: RealTimeWorld) -> Iterator[None]:
     """Append the last unplanned machine fault to errors raised while a swarm is starting."""
     try:
         yield

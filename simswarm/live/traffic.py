@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, cast
 
 from simswarm.live.client import NOT_MEASURED, LiveClient, Upstream
 from simswarm.live.docker_swarm.ipvs import NO_IPVS
@@ -43,7 +42,6 @@ from simswarm.worlds.sim.traffic.requests import (
     Request,
     RequestOutcome,
 )
-from simswarm.worlds.sim.world import World
 
 PROBE_TIMEOUT: Duration = 40 * SECOND
 """The timeout for a traffic flow's readiness probes; some flows are expected to fail.
@@ -70,13 +68,13 @@ class LiveTraffic(TrafficRunner):
 
     def __init__(
         self,
-        world: RealTimeWorld[Any],
+        world: RealTimeWorld,
         view: ClusterView,
         inferred: InferenceResult,
         names: Sequence[str],
         entropy: Entropy,
     ) -> None:
-        super().__init__(cast("World", world), view, inferred, names, entropy)
+        super().__init__(world, view, inferred, names, entropy)
         assert world.fleet is not None, (
             "sending requests requires nodes that run in Docker containers"
         )
@@ -87,7 +85,7 @@ class LiveTraffic(TrafficRunner):
         """The world's time since which all tasks have listened, before t = 0."""
         self._is_ipvs_missing = False
         self._notes: list[str] = []
-        world.observers.append(self._tasks)
+        world.add_observer(self._tasks)
 
     def prepare(self, *, has_single_requests: bool) -> None:
         """Prepare the flows, and check whether the hosts have IPVS for load balancing."""

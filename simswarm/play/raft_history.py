@@ -25,7 +25,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.streams import Datagrams, Stream
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 SHOWN_ENTRIES = 8
 MESSAGE_WINDOW: Duration = 3 * SECOND
@@ -102,10 +102,10 @@ class RaftHistory:
         self._numbers = count(1)
         self._descriptions: dict[tuple[int, int, int], LogEntry] = {}
 
-    def attach(self, world: World) -> None:
+    def attach(self, world: SimulatedWorld) -> None:
         """Begin to observe a world whose nodes have not booted yet."""
         self._world = world
-        world.observers.append(self)
+        world.add_observer(self)
         world.add_tap(self._on_frame)
 
     def read(self, at: Instant) -> RaftMoment:

@@ -53,7 +53,8 @@ from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.clock import ClockModel
 from simswarm.worlds.sim.machine.volumes import LocalVolume
 from simswarm.worlds.sim.network.profiles import perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
+from simswarm.worlds.world import World
 
 TIMEOUT: Duration = 10 * 60 * SECOND
 """The time limit for forming the swarm."""
@@ -122,10 +123,12 @@ def build_world(
     record_steps: tuple[int, int] | None = None,
     *,
     digest: bool = True,
-) -> World:
+) -> SimulatedWorld:
     """Create the simulated environment, with all machines off and a fault-free network."""
     level = scenario.x_trace
-    world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
+    world = SimulatedWorld(
+        seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest
+    )
     world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(

@@ -35,7 +35,7 @@ from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import Availability, ContainerSpec, ServiceSpec
 from simswarm.swarm.wire import control
 from simswarm.worlds.sim.machine.images import ObservedService
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 FIRST_END: Duration = 2 * MINUTE
 """The timeout for waiting until a service whose tasks exit has had its first task terminate."""

@@ -102,7 +102,8 @@ from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_dur
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.recorder import trace_digest
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import as_simulated
+from simswarm.worlds.world import World
 
 GRACE: Duration = 60 * SECOND
 """The maximum time that a run without `until` continues after its last event."""
@@ -284,7 +285,7 @@ class ScenarioRunner:
             observers=observers,
         )
         if world is None:
-            self.world.external_cas.fallback = build_external_ca_lookup(
+            as_simulated(self.world).external_cas.fallback = build_external_ca_lookup(
                 self.simulation.view.committed
             )
         self.end: Instant = 0
@@ -338,10 +339,10 @@ class ScenarioRunner:
             world.set_image(name, build_simulated_image(image))
         for name, plugin in scenario.cluster.volume_plugins.items():
             behaviour = VolumePlugin(plugin.time, tuple(plugin.fails))
-            world.install_volume_plugin(name, behaviour)
+            as_simulated(world).install_volume_plugin(name, behaviour)
         for name, driver in scenario.cluster.secret_drivers.items():
             secret_driver = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
-            world.install_secret_driver(name, secret_driver)
+            as_simulated(world).install_secret_driver(name, secret_driver)
         self.simulation.traffic.prepare(has_single_requests=scenario.cluster.requests)
         self._prepare_time_origin()
         world.mark_origin()
@@ -434,7 +435,7 @@ class ScenarioRunner:
         """Wait for a random part of an election timeout, so that timers aren't aligned at t = 0."""
         raft, world = self.scenario.cluster.raft, self.world
         limit = raft.election_tick * raft.tick
-        world.run(world.now + Entropy(world.seed, "/age").integer(0, limit))
+        world.run(world.now + Entropy(self.seed, "/age").integer(0, limit))
 
     def advance(self, to: Instant) -> None:
         """Advance the simulation to the given time, including the events due at that time.
@@ -531,7 +532,7 @@ class ScenarioRunner:
 
     def _share_objects_if_large(self) -> None:
         if self._shares_objects and self._is_large_swarm:
-            self.world.object_pool.is_on = True
+            as_simulated(self.world).object_pool.is_on = True
 
     def run(self, progress: Progress | None = None) -> Run:
         """Form the swarm, run to the end, and return the result."""

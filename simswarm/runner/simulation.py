@@ -53,7 +53,7 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.store import Change, Deleted
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 CONDITION_PERIOD: Duration = SECOND
 """The polling interval for conditions that refer to `time` or `flows`."""
@@ -133,7 +133,7 @@ class Simulation:
         self.clients = Clients(world, view, self.copy.adapt)
         names = list_flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
-        requests = SingleRequests(self.traffic.servers, view)
+        requests = SingleRequests(world, view, self.traffic)
         self.actions = EventExecutor(
             world, view, self.clients, requests, self._image_steps, scenario, entropy
         )
@@ -154,11 +154,11 @@ class Simulation:
         # only this observer needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self._observer.on_boot, self._observer.on_step
         self.on_crash = self._observer.on_crash
-        world.observers.append(self)
+        world.add_observer(self)
         if scenario.cluster.gossip and checks_invariants:
             gossip = GossipMonitor(self.uptime, self._world_time, self._on_violation)
             self.monitor.add_invariants(gossip.invariants)
-            world.observers.append(gossip)
+            world.add_observer(gossip)
         for observer in self._observers:
             self.monitor.add_invariants(observer.invariants)
             self.clients.response_listeners.append(observer.on_response)

@@ -289,7 +289,7 @@ class Engines:
         self.requests: MutableSequence[ToolRequest] = deque(maxlen=MAX_LOGGED_REQUESTS)
         for host in self.hosts.values():
             self.on_boot(host, {}, [])
-        session.world.observers.append(self)
+        session.world.add_observer(self)
 
     def node(self, name: str) -> Node | None:
         """Return a node's running process, or None if the node is down or paused."""

@@ -37,7 +37,7 @@ from simswarm.swarm.model.strategies import Strategy
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld, as_simulated
 
 PartT = TypeVar("PartT")
 
@@ -102,7 +102,10 @@ class Session:
     """
 
     def __init__(
-        self, scenario: Scenario, speed: float, observe: Callable[[World], None] | None = None
+        self,
+        scenario: Scenario,
+        speed: float,
+        observe: Callable[[SimulatedWorld], None] | None = None,
     ) -> None:
         """Create the simulation, and bootstrap the swarm that the scenario describes.
 
@@ -115,13 +118,14 @@ class Session:
             FailedPrecondition: The scenario has `begin: converged`, but the swarm doesn't converge.
         """
         self.runner = ScenarioRunner(scenario)
+        self.world = as_simulated(self.runner.world)
         if observe is not None:
-            observe(self.runner.world)
+            observe(self.world)
         self.runner.form()
         if self.runner.begin_failure:
             raise FailedPrecondition(f"begin: {self.runner.begin_failure}")
         self.runner.advance(0)
-        self.world, self.speed = self.runner.world, speed
+        self.speed = speed
         self.addresses = self.runner.state.addresses
         assert isinstance(self.world.trace, TraceStore)
         self.world.trace.blocks_in_memory = 0  # a session may last for days

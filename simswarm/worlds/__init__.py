@@ -2,5 +2,5 @@
 
 The node code in `swarm` has no access to any of these by itself. `sim` simulates time, networks,
 disks and container engines, with fault injection. `live` uses real processes, sockets, files and a
-Docker engine.
+Docker engine. `world` declares the interface through which the runner drives both.
 """

@@ -93,13 +93,16 @@ def test_down_prints_only_json_to_stdout(warning, expected, capsys, monkeypatch)
 def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
     class World:
         def __init__(self, folder):
-            self.observers, self.hosts = [], {}
+            self.hosts = {}
+
+        def add_observer(self, observer):
+            self.observer = observer
 
         def run(self, until):
             for text in ("task.state m1", "raft.role w1", "node.state m1", "task.state w2"):
                 kind, node = text.split()
                 record = SimpleNamespace(kind=kind, node=node, line=text.encode)
-                self.observers[0].on_record(record)
+                self.observer.on_record(record)
 
         restore_time_origin = load_backlog = close = lambda self: None
 

@@ -53,7 +53,7 @@ class Swarm:
 
     def __init__(self, runner: LiveRunner, engine: Any) -> None:
         self.runner, self._engine = runner, engine
-        self.world: Any = runner.world
+        self.world = runner._live
 
     def in_host(self, node: str, script: str) -> list[str]:
         """Return the words that a script prints in the network namespace of a node."""

@@ -100,7 +100,7 @@ class Sink:
 
     def __init__(self, world: LiveWorld) -> None:
         self.log: list[Any] = []
-        world.observers.append(self)
+        world.add_observer(self)
         world.on_applied = lambda manager, changes, index: self.log.append((manager, index))
         world.on_raft = lambda manager, seen: self.log.append((manager, seen))
 

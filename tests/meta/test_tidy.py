@@ -69,8 +69,8 @@ def test_sets_allow_membership_tests_len_and_sorting(source):
     assert problems(f'"""Doc."""\n{source}', "swarm/raft/fine.py") == []
 
 
-def test_the_directories_with_rules_for_determinism_exist():
-    assert all((PACKAGE / folder).is_dir() for folder in DETERMINISTIC)
+def test_the_paths_with_rules_for_determinism_exist():
+    assert all((PACKAGE / path).exists() for path in DETERMINISTIC)
 
 
 def test_a_function_that_fills_more_than_a_screen_is_named():

@@ -15,7 +15,7 @@ import ast
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-DETERMINISTIC = ("swarm/", "worlds/sim/", "check/")
+DETERMINISTIC = ("swarm/", "worlds/sim/", "worlds/world.py", "check/")
 FUNCTION_LINES = 70
 """The maximum length of a function, not counting its docstring."""
 

@@ -17,7 +17,7 @@ from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.traffic.servers import Servers
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.oracles.disturbances import Disturbances
 
 SETTLING_LIMIT: Duration = 6 * MINUTE
@@ -32,7 +32,7 @@ class RunContext:
     """The components of a simulation run that outcome checks inspect."""
 
     scenario: Scenario
-    world: World
+    world: SimulatedWorld
     view: ClusterView
     monitor: Monitor
     disturbances: Disturbances

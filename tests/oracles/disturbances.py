@@ -31,7 +31,7 @@ from simswarm.swarm.wire.dispatcher import HeartbeatReply
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.engine import RESTORE_GRACE
 from simswarm.worlds.sim.network.profiles import lan, perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 SWARM = ""
 """A sentinel used in place of a node name for faults that affect the whole swarm."""
@@ -57,7 +57,11 @@ class Disturbances:
     """
 
     def __init__(
-        self, world: World, view: ClusterView, cluster: Cluster, clock: Callable[[], Instant]
+        self,
+        world: SimulatedWorld,
+        view: ClusterView,
+        cluster: Cluster,
+        clock: Callable[[], Instant],
     ) -> None:
         self._world, self._truth, self._now = world, view.truth, clock
         self._faults: dict[tuple[str, object], _Fault] = {}

@@ -16,6 +16,7 @@ from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.sim.world import as_simulated
 from tests.oracles.base import RunContext
 from tests.oracles.checks import OutcomeChecks
 from tests.oracles.disturbances import Disturbances
@@ -50,9 +51,10 @@ class CheckedRunner(ScenarioRunner):
         super().__init__(enable_gossip(scenario), observers=[self._create_checks], **options)
 
     def _create_checks(self, simulation: Simulation) -> OutcomeChecks:
-        world, view = self.world, simulation.view
+        world = as_simulated(self.world)
+        view = simulation.view
         disturbances = Disturbances(world, view, self.scenario.cluster, simulation.uptime)
-        world.observers.append(disturbances)
+        world.add_observer(disturbances)
         context = RunContext(
             self.scenario,
             world,

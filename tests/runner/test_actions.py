@@ -27,7 +27,7 @@ from simswarm.scenario.model.event import ACTIONS, filter_action_keys
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.wire.control import ListNodes
 from simswarm.worlds.sim.machine.engine import Engine
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.scenario.places import ROOT
 
 EXAMPLES = {
@@ -136,11 +136,11 @@ def run_example(verb: str) -> Observation:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(EventExecutor, "undo", record_undo)
-        for name, method in inspect.getmembers(World, inspect.isfunction):
+        for name, method in inspect.getmembers(SimulatedWorld, inspect.isfunction):
             if not name.startswith("_") and not (
                 hasattr(LiveWorld, name) and hasattr(DockerWorld, name)
             ):
-                patch.setattr(World, name, record_calls(method))
+                patch.setattr(SimulatedWorld, name, record_calls(method))
         for name, method in inspect.getmembers(Engine, inspect.isfunction):
             if not name.startswith("_"):  # reachable through `world.host(name).engine`
                 patch.setattr(Engine, name, record_calls(method))
@@ -267,7 +267,7 @@ def test_a_fault_of_a_node_that_stays_down_leaves_the_run_undecided(verb):
 
 @pytest.mark.parametrize("verb", LIVE_ACTIONS)
 def test_a_live_action_calls_only_methods_that_live_worlds_have(verb):
-    # mypy can't check this, because the live runner casts its world to the simulated one.
+    # mypy accepts any call through `as_simulated`, which would fail in the middle of a live run.
     assert run_example(verb).simulator_calls <= run_example("note").simulator_calls
 
 

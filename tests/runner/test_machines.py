@@ -11,7 +11,7 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.machine.folders import Folders
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 2}\n"
 
@@ -86,7 +86,7 @@ def test_convergence_after_a_restart_includes_the_boot_and_after_a_crash_does_no
 
 
 def test_convergence_includes_a_boot_whose_record_is_late_as_in_a_live_run(monkeypatch):
-    observe = World.observe
+    observe = SimulatedWorld.observe
 
     def late(world, node, kind, **fields):
         if kind == "process.power":
@@ -94,7 +94,7 @@ def test_convergence_includes_a_boot_whose_record_is_late_as_in_a_live_run(monke
         else:
             observe(world, node, kind, **fields)
 
-    monkeypatch.setattr(World, "observe", late)
+    monkeypatch.setattr(SimulatedWorld, "observe", late)
     run = played(
         "stack: {services: {web: {image: 'web:1', deploy: {mode: global}}}}\n"
         "events: [{at: 5s, crash: w1}, {id: back, at: 40s, restart: w1}]\n"

@@ -46,7 +46,7 @@ def test_a_payload_goes_to_managers_and_to_the_nodes_of_its_tasks_and_to_no_disk
         3, 4, seed=5, raft={"snapshot_interval": 20}, nodes={"w2": {"labels": {"a": "b"}}}
     )
     searcher = Searcher()
-    swarm._runner.world.observers.append(searcher)
+    swarm._runner.world.add_observer(searcher)
     secret = FileObjectConfig("pw", data=PAYLOAD)
     make = partial(deploy, Config("", secrets=(("pw", secret),)))
     swarm._runner.simulation.clients.ask(ClientRequest("secret create pw -", make))

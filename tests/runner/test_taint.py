@@ -62,7 +62,7 @@ def test_a_secret_is_found_nowhere_else(seed: int, tmp_path: Any) -> None:
         load_scenario(SCENARIO.replace("SEED", f"{seed:06x}")), seed=seed, views=True
     )
     taps = Taps()
-    runner.world.observers.append(taps)
+    runner.world.add_observer(taps)
     runner.form()
     runner.play()
     world = runner.world

@@ -34,7 +34,7 @@ from simswarm.swarm.wire.control import (
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import lan
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tools.founding import prepare_swarm
 
 SEED = 1
@@ -54,13 +54,13 @@ class Swarm:
     def __init__(
         self, managers: int, workers: int, *, tick: Duration = SECOND, watched: bool = True
     ) -> None:
-        self.world = World(SEED, profile=lan())
+        self.world = SimulatedWorld(SEED, profile=lan())
         self.world.object_pool.is_on = managers + workers >= LARGE_SWARM_NODES
         self.monitor: Monitor | None = None
         self.violations: list[str] = []
         if watched:
             self.monitor = Monitor(self._clock, self._on_violation)
-            self.world.observers.append(self.monitor)
+            self.world.add_observer(self.monitor)
         self.managers = [f"m{number}" for number in range(1, managers + 1)]
         members = tuple(Member(number, name, name) for number, name in enumerate(self.managers, 1))
         configs = [_config(member.name, members, member.raft_id == 1, tick) for member in members]

@@ -10,6 +10,7 @@ from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import requests as simulated
+from simswarm.worlds.sim.world import as_simulated
 from tools.mesh import cases
 from tools.mesh.cases import CRASHED, ENTRIES, Case, Change, Event, Flow, Outcome, Request, Run
 from tools.servers.simulate import RecordingClient
@@ -78,7 +79,7 @@ def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
     noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))
-    hosts = runner.world.hosts.items()
+    hosts = as_simulated(runner.world).hosts.items()
     old = [(node, found) for node, host in hosts for found in host.engine.containers.values()]
     runner.play()
     origin, trace = runner.world.origin, runner.finish().trace

@@ -11,6 +11,7 @@ from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import requests as simulated
+from simswarm.worlds.sim.world import as_simulated
 from tools.servers.cases import (
     PORT,
     Case,
@@ -66,7 +67,7 @@ def simulate(case: Case, seed: int) -> Run:
     noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))
-    first = list(runner.world.hosts["w1"].engine.containers.values())
+    first = list(as_simulated(runner.world).hosts["w1"].engine.containers.values())
     runner.play()
     origin, trace = runner.world.origin, runner.finish().trace
     requests = tuple(

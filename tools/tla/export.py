@@ -36,7 +36,7 @@ def record_raft_events(scenario: Scenario, until: Duration | None = None) -> Raf
     runner = ScenarioRunner(scenario, until=until)
     world = runner.world
     trace = FormalTrace(lambda: world.now)
-    world.observers.append(trace)
+    world.add_observer(trace)
     runner.form()
     while not trace.begin():
         if world.t > LIMIT:

@@ -28,7 +28,7 @@ from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 WRITES = ("write", "append", "cas")
 READ_TIMEOUT_DIVISOR = 4
@@ -211,7 +211,7 @@ class Client:
 class Clients:
     """The simulated clients of a run, and the shared history of their operations."""
 
-    def __init__(self, world: World, plan: Plan, entropy: Entropy) -> None:
+    def __init__(self, world: SimulatedWorld, plan: Plan, entropy: Entropy) -> None:
         self.world = world
         self.plan = plan
         self.machines = plan.machines

@@ -16,7 +16,7 @@ from simswarm.report.story import truncate_to_one_line
 from simswarm.report.viewer.steps import DOWN, NodeState
 from simswarm.swarm.raft import Raft, Role
 from simswarm.swarm.wire.summaries import summarize_membership
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,7 @@ class LastState:
     """A description of the last response that a client got, if there was one."""
 
 
-def capture_last_state(world: World, clients: Clients) -> LastState:
+def capture_last_state(world: SimulatedWorld, clients: Clients) -> LastState:
     """Read the state from the members themselves: the trace lacks a step that has raised."""
     members = {}
     details = {}

@@ -17,7 +17,7 @@ from simswarm.swarm.raft import Role
 from simswarm.swarm.raftmember.snapshots import is_snapshot
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 
 class MemberInspector:
@@ -28,7 +28,7 @@ class MemberInspector:
         self._led: dict[str, int] = {}
         self._commits: dict[str, int] = {}
 
-    def find_leader(self, world: World) -> str:
+    def find_leader(self, world: SimulatedWorld) -> str:
         """Return the name of the leader with the highest term, or "" if there is no leader."""
         return find_leader(world)
 
@@ -76,7 +76,7 @@ class MemberInspector:
         return events
 
 
-def find_leader(world: World) -> str:
+def find_leader(world: SimulatedWorld) -> str:
     """Return the name of the leader with the highest term, or "" if there is no leader."""
     newest_term, leader = 0, ""
     for name, host in world.hosts.items():

@@ -64,7 +64,7 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import FaultID, LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 PERCENT = 10_000
 """One percent in parts per million."""
@@ -81,7 +81,7 @@ class Nemesis:
 
     def __init__(
         self,
-        world: World,
+        world: SimulatedWorld,
         plan: Plan,
         inspector: MemberInspector | None = None,
         members: MemberBooter | None = None,

@@ -54,7 +54,7 @@ from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
 from simswarm.swarm.raft.messages import Membership
 from simswarm.swarm.wire.summaries import summarize_change
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 OnReply = Callable[[object], None] | None
 Request = Change | Transfer | Campaign | Rotate | Burst
@@ -96,7 +96,7 @@ def fold_requests(requests: Sequence[SentRequest], max_gap: int) -> list[tuple[i
 class Operator:
     """A simulated administrator that requests membership changes and leadership transfers."""
 
-    _world: World
+    _world: SimulatedWorld
     _plan: Plan
     _inspector: MemberInspector
     _requests: OperatorRequests

@@ -84,7 +84,7 @@ from simswarm.swarm.raftmember.keys import KEYS_FILE
 from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.wire.codec import decode_term, peek_tag, tags
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 _RULES = (
@@ -118,7 +118,7 @@ class Oracles:
         clock: Callable[[], Instant],
         plan: Plan,
         network_faults: Mapping[int, None],
-        world: World,
+        world: SimulatedWorld,
     ) -> None:
         """Set up the checks. `network_faults` is a live view of the active network faults."""
         self.safety = RaftSafety(clock)

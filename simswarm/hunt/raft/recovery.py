@@ -45,7 +45,7 @@ from simswarm.swarm.raft import ProgressState
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import add_voter
 from simswarm.worlds.sim.network.faults import LinkFault
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 RECOVERY_TIMEOUTS = 20
 """The time limit for recovery, in maximum election timeouts: this number of consecutive split votes
@@ -73,7 +73,7 @@ RECOVERY_RULES = (*_CONDITIONS, "a stable leader", "every voter can lead")
 class Recovery:
     """Checks that a Raft group recovers after the faults on a majority (`core`) are healed."""
 
-    world: World
+    world: SimulatedWorld
     plan: Plan
     clients: Clients
     operator: Operator
@@ -319,7 +319,7 @@ class Recovery:
 
 
 def check_leader_is_stable(
-    world: World, get_leader_and_term: Callable[[], tuple[str, int]], window: int
+    world: SimulatedWorld, get_leader_and_term: Callable[[], tuple[str, int]], window: int
 ) -> None:
     """Simulate `window` nanoseconds, and check that the leader and term don't change.
 
@@ -335,7 +335,7 @@ def check_leader_is_stable(
         raise InvariantViolated("a stable leader", message)
 
 
-def read_all_registers(world: World, clients: Clients, core: tuple[str, ...]) -> None:
+def read_all_registers(world: SimulatedWorld, clients: Clients, core: tuple[str, ...]) -> None:
     """Read every register that clients have used.
 
     Raises:
@@ -360,7 +360,7 @@ def read_all_registers(world: World, clients: Clients, core: tuple[str, ...]) ->
 class Probe:
     """A client command that tests availability by retrying until a healed member accepts it."""
 
-    world: World
+    world: SimulatedWorld
     clients: Clients
     core: tuple[str, ...]
     command: Command

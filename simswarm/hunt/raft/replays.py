@@ -23,7 +23,7 @@ from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.kinds import get_message_tags
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 MAX_COPIES = 2_000
 """The maximum number of copies in a run: a replay of replays would never end."""
@@ -47,7 +47,7 @@ class _ActiveReplay(NamedTuple):
 class MessageReplayer:
     """Copies messages while a `Replay` fault is active, and delivers the copies later."""
 
-    def __init__(self, world: World, entropy: Entropy, tracker: FaultTracker) -> None:
+    def __init__(self, world: SimulatedWorld, entropy: Entropy, tracker: FaultTracker) -> None:
         self._tracker = tracker
         self._world = world
         self._entropy = entropy

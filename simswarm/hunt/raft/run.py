@@ -59,7 +59,7 @@ from simswarm.worlds.sim.distributions import Quantiles
 from simswarm.worlds.sim.driver import Boot, RaftProgress
 from simswarm.worlds.sim.network.profiles import LinkProfile, Profile, lan, perfect
 from simswarm.worlds.sim.recorder import Level
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 __all__ = ["RECOVERY_TIMEOUTS", "STREAM_RECOVERY", "Outcome", "network", "play"]
 
@@ -172,7 +172,7 @@ def play(
     )
     if last_step is not None:
         world = hunt.world
-        world.observers.append(UserInvariant(lambda _: world.steps < last_step, world.hosts))
+        world.add_observer(UserInvariant(lambda _: world.steps < last_step, world.hosts))
     try:
         return hunt.run_plan(keep_trace=keep_trace)
     except InvariantError as wrapped:
@@ -196,7 +196,7 @@ class Trial:
     ) -> None:
         """Create the simulated world. `boot` is the function that starts a member from its disk."""
         self.plan = plan
-        self.world = World(
+        self.world = SimulatedWorld(
             plan.seed,
             profile=network(plan.network),
             level=level,
@@ -309,11 +309,12 @@ class _BuiltinRaftTrial(Trial):
         self.oracles: Oracles | MembershipTracker = MembershipTracker(plan)
         if oracle_set == "all":
             self.oracles = Oracles(lambda: world.now, plan, self.nemesis.cuts, world)
-        world.observers.extend((self.oracles, self.nemesis))
+        world.add_observer(self.oracles)
+        world.add_observer(self.nemesis)
         self._user_checks = Checks()
         if invariant is not None:
             observer = UserInvariant(invariant, world.hosts)
-            world.observers.append(observer)
+            world.add_observer(observer)
             self._user_checks = observer.checks
         self._counters_before_transfers: dict[str, int] | None = None
         machines = build_members(plan)

@@ -16,7 +16,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 LIMIT = 30.0
 """The CPU time limit of one run, in seconds."""
@@ -31,7 +31,7 @@ MAX_PENDING = 20_000
 class StepAndEventLimit:
     """Limits the number of steps and of pending events in one run."""
 
-    def __init__(self, plan: Plan, world: World, checks: Checks) -> None:
+    def __init__(self, plan: Plan, world: SimulatedWorld, checks: Checks) -> None:
         self._checks = checks
         self._world = world
         self._limit = plan.step_limit

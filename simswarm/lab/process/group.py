@@ -28,7 +28,7 @@ from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
 from simswarm.swarm.base.time import Now
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 YOUNG_COLLECTIONS = 40
 """The number of young-generation garbage collections between two full collections. Full collections
@@ -41,7 +41,7 @@ class MachineGroup:
 
     def __init__(
         self,
-        world: World,
+        world: SimulatedWorld,
         load: Callable[[Machine], MachineProgram],
         shared: SharedCode,
         repeats: Repeats,
@@ -58,7 +58,7 @@ class MachineGroup:
         self.suspect_variables: set[str] = set()
         self._attribute_counts = count_module_attributes()
         self._first_contents = self._snapshot_shared_variables()
-        world.observers.append(self)
+        world.add_observer(self)
 
     def boot(self, setup: Setup) -> Machine:
         """Create the machine for a member that is booting."""

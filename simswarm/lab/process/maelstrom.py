@@ -36,7 +36,7 @@ from simswarm.lab.process.imports import find_shared_code
 from simswarm.lab.process.machine import Machine
 from simswarm.lab.process.network import Datagram, Repeats
 from simswarm.lab.vocabulary import NotLeader, Request, Response
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 KEY_DOES_NOT_EXIST, PRECONDITION_FAILED = 20, 22
 DEFINITE_ERRORS = (1, 10, 11, 12, 14, 20, 21, 22, 30)
@@ -96,7 +96,7 @@ class Maelstrom:
         """The script and its arguments, any of which may be the path of an input file."""
         return (self.script, *self.arguments)
 
-    def lab_group(self, world: World, plan: Plan) -> MachineGroup:
+    def lab_group(self, world: SimulatedWorld, plan: Plan) -> MachineGroup:
         """Create the simulated machines for one test run. This method is internal to simswarm."""
         if APPEND in plan.ops or plan.retry:
             problem = "Maelstrom's lin-kv workload supports neither appends nor retries"

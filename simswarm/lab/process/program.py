@@ -26,7 +26,7 @@ from simswarm.lab.process.machine import Machine
 from simswarm.lab.process.network import Repeats, get_member_address
 from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import NotLeader, Request, Response, View
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 
 class Refused(Exception):
@@ -117,7 +117,7 @@ class Process:
     lab_defaults: ClassVar[Defaults] = Defaults(Assumes(), Clients((READ, WRITE), repeat=False))
 
     @classmethod
-    def lab_group(cls, world: World, plan: Plan) -> MachineGroup:
+    def lab_group(cls, world: SimulatedWorld, plan: Plan) -> MachineGroup:
         """Return the simulated machines of one run. This method is internal to the lab.
 
         Args:

@@ -31,8 +31,9 @@ from simswarm.live.api.forwarding import ForwardedResponse, fetch_engine_info
 from simswarm.live.api.node_request import ROUTES, NodeRequest, swarm_info
 from simswarm.live.api.sockets import get_api_socket_path
 from simswarm.live.containers import prepare_services
-from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.hosts.fleet import Fleet
+from simswarm.live.hosts.task_images import TaskImages
+from simswarm.live.supervisor.state import StateFolder, SwarmRecord
 from simswarm.serve.app import Headers, read_body, respond, split_api_version
 from simswarm.serve.daemons import ApiState
 from simswarm.serve.endpoints.networks import parse_network_spec
@@ -43,8 +44,8 @@ from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.control import AllowPrivileges, encode_line
 from simswarm.worlds.live.guest.lan import MTU
+from simswarm.worlds.live.interrupts import deferred_interrupts
 from simswarm.worlds.live.node_process import MAX_SUPERVISORS
-from simswarm.worlds.sim.calls import Machine
 
 _WRITES_SERVICE = re.compile(r"POST /services/(create|[^/]+/update)")
 
@@ -52,11 +53,10 @@ _WRITES_SERVICE = re.compile(r"POST /services/(create|[^/]+/update)")
 class LiveApi:
     """The ASGI application that serves the Engine API on the sockets of all nodes."""
 
-    def __init__(self, world: RealTimeWorld[Machine], *, allow_privileges: bool) -> None:
-        assert world.fleet is not None, (
-            "serving the Docker API requires nodes that run in Docker containers"
-        )
-        self._world, self._fleet = world, world.fleet
+    def __init__(self, record: SwarmRecord, fleet: Fleet, *, allow_privileges: bool) -> None:
+        self._record = record
+        self._fleet = fleet
+        self._task_images = TaskImages(fleet)
         self._allow_privileges = allow_privileges
         self._state = ApiState()
         self._nodes = {str(get_api_socket_path(name)): name for name in self._fleet.hosts}
@@ -84,10 +84,9 @@ class LiveApi:
             await asyncio.sleep(1)
 
     async def _copy_images_to_booted_hosts(self) -> None:
-        assert self._world.task_images is not None, "a swarm with hosts has task images"
         async with self._preparing:
             try:
-                await asyncio.to_thread(self._world.task_images.catch_up, print)
+                await asyncio.to_thread(self._task_images.catch_up, print)
             except SimswarmError as error:
                 print(error.message)
 
@@ -101,7 +100,7 @@ class LiveApi:
         if _WRITES_SERVICE.fullmatch(route):
             content = await read_body(http)
             await self._prepare_service(content)
-        if self._world.record.kind == "docker":
+        if self._record.kind == "docker":
             if route == "POST /networks/create":
                 content = _cap_overlay_mtu(await read_body(http))
             return ForwardedResponse(host, http, content)
@@ -121,7 +120,7 @@ class LiveApi:
     ) -> NodeRequest:
         version, path = split_api_version(http)
         api, call_slots = (
-            negotiate_api_version(self._world.record.engine_version, version),
+            negotiate_api_version(self._record.engine_version, version),
             self._call_slots[name],
         )
         return NodeRequest(
@@ -140,11 +139,13 @@ class LiveApi:
                     f"{', '.join(asked)}. If you trust it, pass {ALLOW_FLAG} to "
                     "`simswarm live env`.",
                 )
-            if self._world.record.kind == "simswarm":
+            if self._record.kind == "simswarm":
                 await self._send_to_nodes(AllowPrivileges(allowed=True))
         async with self._preparing:
             try:
-                await asyncio.to_thread(prepare_services, self._world, [spec], print)
+                await asyncio.to_thread(
+                    prepare_services, self._fleet, self._task_images, [spec], print
+                )
             except Unavailable as error:
                 raise ApiError(503, error.message) from None
 
@@ -167,6 +168,20 @@ def _cap_overlay_mtu(content: bytes) -> bytes:
     return msgspec.json.encode(body | {"Options": options})
 
 
+def _serve_swarm(state: StateFolder, *, allow_privileges: bool) -> None:
+    """Connect to a swarm's hosts, and serve its API until the swarm is taken down."""
+    record = state.load()
+    state.refuse_special_files()
+    assert record.hosts is not None, (
+        "serving the Docker API requires nodes that run in Docker containers"
+    )
+    fleet = Fleet(record.label, record.hosts)
+    try:
+        asyncio.run(LiveApi(record, fleet, allow_privileges=allow_privileges).serve())
+    finally:
+        with deferred_interrupts():
+            fleet.close()
+
+
 if __name__ == "__main__":
-    with contextlib.closing(RealTimeWorld[Machine](StateFolder.current())) as swarm:
-        asyncio.run(LiveApi(swarm, allow_privileges=ALLOW_FLAG in sys.argv).serve())
+    _serve_swarm(StateFolder.current(), allow_privileges=ALLOW_FLAG in sys.argv)

@@ -35,6 +35,9 @@ from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.wire import codec, control
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import commands
+from simswarm.worlds.sim.machine.disk import Lose
+from simswarm.worlds.sim.machine.engine import Fate
+from simswarm.worlds.world import get_host
 
 if TYPE_CHECKING:  # It needs the extra `live`.
     from simswarm.live.hosts.fleet import Fleet
@@ -140,9 +143,10 @@ class DockerNode:
         return self._host.machine.clock.convert_wall_time(at)
 
 
-class DockerWorld(RealTimeWorld[DockerNode]):
+class DockerWorld(RealTimeWorld):
     """The nodes of a live swarm that runs Docker's own swarm mode."""
 
+    hosts: dict[str, DockerNode]
     fleet: Fleet
 
     def __init__(self, state: StateFolder) -> None:
@@ -161,6 +165,9 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         self._directory.allow_privileges = allow_privileges
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
+    def host(self, name: str) -> DockerNode:
+        return get_host(self.hosts, name)
 
     def describe_hosts(self, configs: Sequence[NodeConfig]) -> None:
         """Configure each host's hostname, engine labels and generic resources before it starts."""
@@ -217,14 +224,7 @@ class DockerWorld(RealTimeWorld[DockerNode]):
             self._loop.call_soon(spawn, node.rejoin())
         return True
 
-    def crash(
-        self,
-        name: str,
-        lose: str = "nothing",
-        *,
-        silent: bool | None = None,
-        containers: str = "die",
-    ) -> bool:
+    def crash(self, name: str, lose: Lose = "nothing", *, containers: Fate = "die") -> bool:
         """Power off a host, or kill only its dockerd if `containers` is not `die`.
 
         Return False if the node is already down.
@@ -239,13 +239,11 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         )
         return True
 
-    def shut_down(self, name: str) -> bool:
-        """Ask a node's dockerd to stop gracefully; return False if it is already down."""
-        node = self.host(name)
-        if node.up:
+    def shut_down(self, name: str) -> None:
+        """Ask a node's dockerd to stop gracefully, unless it is down."""
+        if self.host(name).up:
             self._stopping.add(name)
             self.fleet.tell(name, commands.Signal("engine", "SIGTERM"))
-        return node.up
 
     def _stop_dockerd(self, node: DockerNode, command: commands.PowerOff | commands.Kill) -> None:
         self.fleet.tell(node.name, command)

@@ -1,4 +1,4 @@
-"""A swarm that runs in real time, with the simulator's interface.
+"""A swarm that runs in real time, behind the interface `World`.
 
 `run(until)` lets real time pass, and handles callbacks and the nodes' trace entries in the order of
 their times (this machine's CLOCK_MONOTONIC). The observed time, `now`, is at least `LAG` behind the
@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from abc import abstractmethod
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from statistics import median, median_low
@@ -46,7 +47,6 @@ from simswarm.worlds.live.guest.lan import ROUND_TRIPS
 from simswarm.worlds.live.interrupts import deferred_interrupts
 from simswarm.worlds.live.traces import Applied, Entry, Observed, RaftActivityEntry
 from simswarm.worlds.live.watch import RaftActivity
-from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.fault_log import FaultLog
@@ -57,6 +57,7 @@ from simswarm.worlds.sim.network.faults import NetworkFaults
 from simswarm.worlds.sim.network.profiles import Profile, perfect
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder, RecordSink
+from simswarm.worlds.world import World
 
 if TYPE_CHECKING:
     from simswarm.live.hosts.fleet import Fleet
@@ -81,7 +82,7 @@ class _PendingNodeBoot(NamedTuple):
     """The earliest time at which the node should finish booting."""
 
 
-class RealTimeWorld(BaseWorld[AnyMachine]):
+class RealTimeWorld(World):
     """Base class with the clock, trace and hosts of a live swarm; subclasses manage the nodes."""
 
     def __init__(self, state: StateFolder) -> None:
@@ -111,12 +112,19 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             )
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
-        self.observers: list[RecordSink] = []
-        """The observers of the trace; append to this list before the first boot."""
-        recorder = Recorder(env, "full", self.observers)
-        faults = NetworkFaults(self._apply_faults)
+        self._observers: list[RecordSink] = []
+        images = Images()
         fault_log = FaultLog(lambda node, kind, fields: self.observe(node, kind, **dict(fields)))
-        super().__init__(env, recorder, fault_log, faults, Calls(env), Digest(hashes=False))
+        super().__init__(
+            env=env,
+            images=images,
+            registry=Registry(images),
+            _recorder=Recorder(env, "full", self._observers),
+            _fault_log=fault_log,
+            _faults=NetworkFaults(self._apply_faults),
+            _calls=Calls(env),
+            _digest=Digest(hashes=False),
+        )
         self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
         """Called with a manager's name and the changes and index of an entry that it applied."""
         self.on_raft: Callable[[str, RaftActivity], None] = lambda *seen: None
@@ -127,10 +135,6 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The last fault that this machine has caused."""
         self.host_faults = DeduplicatedWarnings()
         """All faults that this machine has caused since the swarm was up."""
-        self.images = Images()
-        """The images as the scenario describes them."""
-        self.registry = Registry(self.images)
-        """Used only to look up image behavior; a live run never pulls or pushes."""
         self.resources = contextlib.ExitStack()
         """Resources that are released when this world is closed."""
         self._without_power: set[str] = set()
@@ -152,17 +156,18 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self._loop.set_exception_handler(self._on_event_loop_exception)
         self._failure: BaseException | None = None
 
+    @abstractmethod
     def _collect_trace_entries(self, now: Instant, due: float) -> Instant:
         """Collect the nodes' new trace entries, and return the time up to which they are complete.
 
         `due` is the time of the next scheduled callback.
         """
-        raise NotImplementedError
 
+    @abstractmethod
     def _on_exited(self, name: str, exit: Exited) -> None:
         """Handle the exit of a host's node process or dockerd that the supervisor didn't kill."""
-        raise NotImplementedError
 
+    @abstractmethod
     def load_backlog(self) -> None:
         """Schedule the records from before this connection, without changing the swarm.
 
@@ -172,11 +177,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         Raises:
             Unavailable: a node's records can't be read.
         """
-        raise NotImplementedError
 
+    @abstractmethod
     def missing(self) -> list[str]:
         """Return the nodes that are unexpectedly down."""
-        raise NotImplementedError
 
     def start_engines(self) -> str:
         """Start the engines of new hosts, and return their version of Docker.
@@ -254,10 +258,6 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Power off the host of a node that is down, so that it drops packets silently."""
         assert self.fleet is not None, "powering off requires nodes that run in Docker containers"
         self.fleet.tell(name, PowerOff("nothing", is_silent=True))
-
-    def is_registered(self, name: str) -> bool:
-        """Report every node as registered; only the managers' node list has the real status."""
-        return True
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
@@ -378,6 +378,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def restore_time_origin(self) -> None:
         """Set t = 0 to the saved time at which the swarm first became ready."""
         self._recorder.origin = self.record.origin or self.now
+
+    def add_observer(self, observer: RecordSink) -> None:
+        """Report all further trace records to an observer; steps happen in other processes."""
+        self._observers.append(observer)
 
     def observe(self, node: str, kind: str, **fields: Field) -> None:
         """Add a trace record, timestamped with the machine's current time."""

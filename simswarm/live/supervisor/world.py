@@ -52,13 +52,18 @@ from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program
 from simswarm.worlds.live.node_process import DISK_FOLDER, STRATEGY_FAILED
 from simswarm.worlds.live.traces import Watermark
 from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.machine.disk import Lose
+from simswarm.worlds.sim.machine.engine import Fate
 from simswarm.worlds.sim.network.faults import LinkFault
+from simswarm.worlds.world import get_host
 
 PROCESS_CHECK_PERIOD: Duration = 100 * MILLISECOND
 
 
-class LiveWorld(RealTimeWorld[LiveNode]):
+class LiveWorld(RealTimeWorld):
     """All nodes of one live swarm."""
+
+    hosts: dict[str, LiveNode]
 
     def __init__(self, state: StateFolder, *, level: str = "normal") -> None:
         """Connect to a swarm; `level` is the trace level of nodes that are added."""
@@ -78,6 +83,9 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             self._register_node(config)
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
+    def host(self, name: str) -> LiveNode:
+        return get_host(self.hosts, name)
 
     def set_strategy_file(self, file: StrategyFile | None) -> None:
         """Set the code of the placement function for the nodes that are added from now on."""
@@ -173,20 +181,14 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             self._starting[name] = None
         return True
 
-    def crash(
-        self,
-        name: str,
-        lose: str = "nothing",
-        *,
-        silent: bool | None = None,
-        containers: str = "die",
-    ) -> bool:
+    def crash(self, name: str, lose: Lose = "nothing", *, containers: Fate = "die") -> bool:
         """Kill a node immediately; return False if it is already down.
+
+        A host goes silent unless it loses nothing; a process without a host never does.
 
         Args:
             name: The node.
             lose: `disk`: delete its files, too. `unsynced` loses nothing without a host.
-            silent: Ignored: a host goes silent unless it loses nothing, a process never does.
             containers: `run`: only the node's process ends. `stop`: dockerd does too.
         """
         host = self.host(name)
@@ -208,15 +210,18 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         if containers == "die":
             self._without_power.add(host.name)
 
-    def shut_down(self, name: str) -> bool:
-        """Ask a node to stop gracefully; return False if it is already down."""
+    def shut_down(self, name: str) -> None:
+        """Ask a node to stop gracefully, unless it is down."""
         host = self.host(name)
         host.should_run = False
         if host.up:
             self._stopping.add(name)
             self.state.mark_stopped(name)
         host.send(Stop())
-        return host.up
+
+    def is_registered(self, name: str) -> bool:
+        """Report every node as registered; only the managers' node list has the real status."""
+        return True
 
     def configure_containers(self, *, allow_privileges: bool) -> None:
         """Set whether containers may have privileged access to their host, on all nodes."""

@@ -17,7 +17,7 @@ from collections.abc import Callable
 
 from simswarm.scenario.model import Cluster, actions
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 STOP_POLL: Duration = 100 * MILLISECOND
 

@@ -45,7 +45,8 @@ from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import as_simulated
+from simswarm.worlds.world import World
 
 RESPONSE_TIMEOUT: Duration = 60 * SECOND
 """The client's timeout for one response. The managers' `CALL_TIMEOUT` is shorter."""
@@ -291,7 +292,7 @@ class ScenarioContext:
             raise Refusal(f"error during connect: no such host: {host}")
         if not self._view.truth.is_up(host):
             raise Refusal(_NO_DAEMON.format(host))
-        return EngineImageCommands(self._world.hosts[host].engine)
+        return EngineImageCommands(as_simulated(self._world).hosts[host].engine)
 
     @property
     def _get_target_host(self) -> str:

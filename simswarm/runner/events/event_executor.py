@@ -64,7 +64,8 @@ from simswarm.swarm.wire.control import Result, ServiceResult, UpdateService
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
 from simswarm.worlds.sim.traffic.requests import NO_ENTRY, RequestOutcome
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import as_simulated
+from simswarm.worlds.world import World
 
 LOG_DIRECTORIES = ("wal/", "snap/")
 """The directories of a manager's Raft log and snapshots."""
@@ -471,7 +472,7 @@ class EventExecutor:
             self._record_firing(event, (), text, [f"{node} is not running"], idle=True)
             return UndoAction()
         self._record_firing(event, (node,), text)
-        self._world.set_bound_ports(node, frozenset(action.bound))
+        as_simulated(self._world).set_bound_ports(node, frozenset(action.bound))
         return UndoAction()
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
@@ -586,7 +587,7 @@ class EventExecutor:
         elif action.at_effect is None:
             self._world.crash(name, action.lose, containers=action.containers)
         else:
-            self._world.crash_at_effect(name, action.at_effect, action.lose)
+            as_simulated(self._world).crash_at_effect(name, action.at_effect, action.lose)
 
     def _end_process_fault(
         self, event: Event, nodes: Sequence[str], switches: Sequence[str]
@@ -603,7 +604,7 @@ class EventExecutor:
                     self._world.resume(name)
                 case actions.Crash(at_effect=count):
                     if count is not None:
-                        self._world.cancel_pending_crash(name)
+                        as_simulated(self._world).cancel_pending_crash(name)
                     self._boot_machine(event, name)
 
     def _reboot_machine(self, event: Event, name: str) -> Duration:
@@ -659,8 +660,9 @@ class EventExecutor:
         fault = self.machine_faults.begin(nodes, action)
         if isinstance(action, actions.Slow):
             self._watch_fault(partial(self.machine_faults.is_slowed_by, nodes, action))
+        world = as_simulated(self._world)
         for name in managers:
-            if share is not None and not self._world.damage_disk(name, share, LOG_DIRECTORIES):
+            if share is not None and not world.damage_disk(name, share, LOG_DIRECTORIES):
                 self._firing.missed = f"the Raft log of {name} is too short to be corrupted"
                 self._add_warning(event, self._firing.missed)
         if share is None and all(name in self._view.truth.down for name in nodes):

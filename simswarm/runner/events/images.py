@@ -17,7 +17,8 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.image_names import is_same_image, normalize_image_reference
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.node_images import shorten_id
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import as_simulated
+from simswarm.worlds.world import World
 
 
 def build_digest_lookup(world: World, scenario: Scenario) -> DigestLookup | None:
@@ -91,13 +92,13 @@ class ImageEventHandler:
         self._require_digests("registry")
         token = object()
         self._outages = [*self._outages, token] if action.down else []
-        self._world.set_registry(is_down=action.down)
+        as_simulated(self._world).set_registry(is_down=action.down)
         return partial(self._end_outage, token)
 
     def _end_outage(self, token: object) -> None:
         if token in self._outages:
             self._outages.remove(token)
-            self._world.set_registry(is_down=bool(self._outages), undone=True)
+            as_simulated(self._world).set_registry(is_down=bool(self._outages), undone=True)
 
     @property
     def is_registry_down(self) -> bool:

@@ -24,7 +24,8 @@ from simswarm.scenario.model import Machine, actions
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import union_probability
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import as_simulated
+from simswarm.worlds.world import World
 
 MachineFault: TypeAlias = (
     actions.DiskFault | actions.MemoryFault | actions.ClockFault | actions.Slow
@@ -113,7 +114,7 @@ class MachineFaults:
 
     def _apply_fault(self, nodes: Sequence[str], fault: MachineFault, sign: int) -> None:
         """Update machines after a fault has begun (`sign` 1) or ended (`sign` -1)."""
-        world = self._world
+        world = as_simulated(self._world)
         for name in nodes:
             machine = self._machines.get(name)
             match fault:

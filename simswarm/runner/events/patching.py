@@ -34,7 +34,7 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import NodeState, TaskState
 from simswarm.swarm.model.specs import Availability
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 RETRY: Duration = SECOND
 """The delay before a failed command is retried."""

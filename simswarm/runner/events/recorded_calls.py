@@ -18,7 +18,7 @@ from simswarm.swarm.wire.control import CallFailed, Result
 from simswarm.swarm.wire.events import FollowEvents
 from simswarm.swarm.wire.logs import SubscribeLogs
 from simswarm.worlds.sim.calls import OnReply
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 
 class RecordedCalls:

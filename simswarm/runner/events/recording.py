@@ -20,7 +20,7 @@ from simswarm.scenario.loading.write import format_event_line, format_scenario, 
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.recorded_digest import format_digest_lines
 from simswarm.swarm.base.time import Instant, format_duration
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 ActionT = TypeVar("ActionT", bound=actions.Docker | actions.Deploy)
 

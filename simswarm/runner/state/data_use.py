@@ -21,7 +21,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription, NodeState, Task, TaskState
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 SHORT_ID = 12
 """The length of a task id in messages, as in `docker service ps`."""

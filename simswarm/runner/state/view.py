@@ -30,7 +30,7 @@ from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 
 class ClusterView:

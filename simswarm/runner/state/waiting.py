@@ -17,7 +17,7 @@ from simswarm.swarm.model.specs import ReplicatedJob, ServiceSpec
 from simswarm.worlds.sim.distributions import Fixed, Quantiles, Uniform
 from simswarm.worlds.sim.machine.forecast import forecast_container
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 POLL_INTERVAL: Duration = 100 * MILLISECOND
 PATIENCE: Duration = 5 * 60 * SECOND

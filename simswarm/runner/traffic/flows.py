@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
@@ -41,7 +41,8 @@ from simswarm.worlds.sim.traffic.requests import (
 )
 from simswarm.worlds.sim.traffic.servers import MAX_OPEN_EXCHANGES, Servers
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld, as_simulated
+from simswarm.worlds.world import World
 
 HTTP_PORT = 80
 WARM_UP_PERIOD: Duration = SECOND
@@ -115,7 +116,7 @@ class TrafficRunner:
         self._world, self._view, self._inferred, self._entropy = world, view, inferred, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
         self._directory = ServiceDirectory(view, inferred)
-        self.servers = Servers(world, self._directory, entropy.fork("servers"))
+        self._has_simulated_servers = isinstance(world, SimulatedWorld)
         self.flows = [
             FlowState(flow, name, OutageDetector(world, name))
             for flow, name in zip(inferred.flows, names, strict=True)
@@ -125,6 +126,16 @@ class TrafficRunner:
         """Number of requests of all flows; also the number of the last one."""
         self.traced = 0
         """The number of the request to trace with all its calls; reset to 0 once it is recorded."""
+
+    @cached_property
+    def servers(self) -> Servers:
+        """The simulated applications. A live run has none: its containers serve the requests."""
+        return Servers(as_simulated(self._world), self._directory, self._entropy.fork("servers"))
+
+    @property
+    def arp_borrowers(self) -> frozenset[str]:
+        """The services of which a task has responded only through another container's ARP entry."""
+        return frozenset(self.servers.arp_borrowers if self._has_simulated_servers else ())
 
     def prepare(self, *, has_single_requests: bool) -> None:
         """Start the applications, clients and load balancers, before any container starts.
@@ -173,7 +184,7 @@ class TrafficRunner:
                     return f"the load balancer of {state.name} has a stale health status for {node}"
             elif not self._has_begun and self._is_deployed(state.flow):
                 return f"the client of {state.name} isn't ready"
-        return self.servers.unsettled_reason()
+        return self.servers.unsettled_reason() if self._has_simulated_servers else ""
 
     def _is_deployed(self, flow: Flow) -> bool:
         """Return True if all services of a flow exist, and its client is external or has a node."""
@@ -184,7 +195,7 @@ class TrafficRunner:
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def _start_applications(self) -> None:
-        self._world.use_programs(self.servers.start)
+        as_simulated(self._world).use_programs(self.servers.start)
 
     def _create_client(
         self,
@@ -246,7 +257,7 @@ class TrafficRunner:
         if reason := self._explain_unmeasurable(state, request):
             self._view.requests.miss(state.name, counts_for, now, reason)
             return
-        if request is None or self.servers.is_full:
+        if request is None or (self._has_simulated_servers and self.servers.is_full):
             self._view.requests.skip(
                 state.name, counts_for, now, _explain_unsent_request(state, request)
             )
@@ -322,7 +333,7 @@ class TrafficRunner:
 
     def _attach_client(self, node: str, networks: Sequence[str]) -> bool:
         """Attach a client to overlay networks, and return True once it can send requests."""
-        tables = get_routing_tables(self._world.hosts[node])
+        tables = get_routing_tables(as_simulated(self._world).hosts[node])
         if tables is None:
             return False
         known = self._view.committed.networks

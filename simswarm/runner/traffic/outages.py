@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 RECOVERED: Duration = 5 * SECOND
 RECOVERED_AT_THE_END: Duration = SECOND

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -18,8 +19,9 @@ from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.client import SimulatedClient
 from simswarm.worlds.sim.traffic.exchange import Exchange
 from simswarm.worlds.sim.traffic.requests import RESPONSE_SIZE, TIMED_OUT, Request, RequestOutcome
-from simswarm.worlds.sim.traffic.servers import Server, Servers
+from simswarm.worlds.sim.traffic.servers import Server
 from simswarm.worlds.sim.traffic.tcp import generate_backoff_timeouts
+from simswarm.worlds.world import World
 
 
 @dataclass(slots=True, eq=False)
@@ -35,8 +37,10 @@ class _OpenRequest:
 class SingleRequests:
     """Sends the requests of a run's `request` events, and records their outcomes."""
 
-    def __init__(self, servers: Servers, view: ClusterView) -> None:
-        self._servers, self._world, self._view = servers, servers.world, view
+    def __init__(self, world: World, view: ClusterView, traffic: TrafficRunner) -> None:
+        self._world = world
+        self._view = view
+        self._traffic = traffic
 
     def find_missing_end(self, action: actions.Request) -> str:
         """Describe the node or sending task that doesn't exist; return "" if none is missing."""
@@ -53,7 +57,7 @@ class SingleRequests:
         return str(action.node) if caller is None else caller.node
 
     def _find_caller(self, action: actions.Request) -> Server | None:
-        return self._servers.find(action.source) if action.to and action.source else None
+        return self._traffic.servers.find(action.source) if action.to and action.source else None
 
     def send(
         self,
@@ -83,7 +87,7 @@ class SingleRequests:
             spec = spec._replace(is_ping=True, is_handshake_only=True)
         else:
             spec = spec._replace(port=action.port)
-        Exchange(self._servers, spec, request.entropy, on_outcome).start()
+        Exchange(self._traffic.servers, spec, request.entropy, on_outcome).start()
 
     def _connect(self, request: _OpenRequest) -> None:
         """Hand the request to its entry node, or retry as TCP does while the node is cut off."""
@@ -96,7 +100,12 @@ class SingleRequests:
             env.call_in(min(next(request.retry_delays), left), self._connect, request)
         else:
             client = SimulatedClient(
-                self._servers, request.entropy, left, RESPONSE_SIZE, pool=None, reached=set()
+                self._traffic.servers,
+                request.entropy,
+                left,
+                RESPONSE_SIZE,
+                pool=None,
+                reached=set(),
             )
             # A balancer without health checks uses the entry node even if that node is down.
             client.balancer = Balancer(env, request.entropy, checks=None)

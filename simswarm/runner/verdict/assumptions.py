@@ -84,7 +84,7 @@ def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner)
         stopped=entries(actions["stop"]),
         reached=frozenset(name for flow in traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
-        arp_borrowers=frozenset(traffic.servers.arp_borrowers),
+        arp_borrowers=traffic.arp_borrowers,
     )
 
 

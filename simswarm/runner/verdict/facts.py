@@ -10,7 +10,7 @@ from simswarm.runner.verdict.assumptions import Usage
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import Instant
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.world import World
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """A simulated world: nodes on one kernel, with methods to control them and to inject faults.
 
-    world = World(seed=1)
+    world = SimulatedWorld(seed=1)
     world.add(config)            a machine, switched off
     world.boot("m1")
     world.run(until=…)           kernel time; t = 0 is wherever `mark_origin` is called
@@ -35,7 +35,6 @@ from simswarm.swarm.model.specs import Port
 from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
-from simswarm.worlds.sim.base_world import BaseWorld
 from simswarm.worlds.sim.calls import Calls, ResponseDecoder
 from simswarm.worlds.sim.digest import Digest, StepRecord
 from simswarm.worlds.sim.distributions import MILLION, Distribution, format_distribution, sampler
@@ -60,6 +59,7 @@ from simswarm.worlds.sim.network.streams import Datagrams, Stream, Tap
 from simswarm.worlds.sim.network.tap import MessageTap
 from simswarm.worlds.sim.object_pool import ObjectPool
 from simswarm.worlds.sim.recorder import Level, Recorder
+from simswarm.worlds.world import World, get_host
 
 
 @dataclass(slots=True)
@@ -72,8 +72,10 @@ class _Timing:
     has_other_drift: bool = False
 
 
-class World(BaseWorld[Host]):
+class SimulatedWorld(World):
     """Simulated nodes, their network, and its faults."""
+
+    hosts: dict[str, Host]
 
     def __init__(
         self,
@@ -108,10 +110,6 @@ class World(BaseWorld[Host]):
         self._runs_swarm = boot is None
         boot = boot or partial(Node.boot, share=self.object_pool.share)
         shared = self._shared = WorldServices(env, entropy, boot)
-        self.observers: list[Observer] = shared.observers
-        """The world's observers. Append to this list before the first boot."""
-        self.images = shared.images
-        self.registry = shared.registry
         self.folders: Mapping[str, tuple[str, ...]] = {}
         """The configured directories of each machine. Set this before adding machines."""
         self._new_program: Callable[[str, Container], Program] | None = None
@@ -129,8 +127,19 @@ class World(BaseWorld[Host]):
             self.message_tap = shared.network.tap = MessageTap(shared.recorder)
             shared.observers.append(LogTap(shared.recorder))
         super().__init__(
-            env, shared.recorder, shared.fault_log, shared.network.faults, calls, shared.digest
+            env=env,
+            images=shared.images,
+            registry=shared.registry,
+            _recorder=shared.recorder,
+            _fault_log=shared.fault_log,
+            _faults=shared.network.faults,
+            _calls=calls,
+            _digest=shared.digest,
         )
+
+    def add_observer(self, observer: Observer) -> None:
+        """Report all further boots, steps, crashes and trace records to an observer."""
+        self._shared.observers.append(observer)
 
     def add_tap(self, tap: Tap) -> None:
         """Report each sent, delivered and dropped frame to `tap`. Call it before the first boot."""
@@ -170,6 +179,10 @@ class World(BaseWorld[Host]):
             digest.records.append(StepRecord(digest.steps, self.now, node, repr(step), ()))
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
+    def host(self, name: str) -> Host:
+        # Each request looks up several hosts, so only an unknown name costs a further call.
+        return self.hosts.get(name) or get_host(self.hosts, name)
 
     def add(
         self,
@@ -222,6 +235,12 @@ class World(BaseWorld[Host]):
         self._fault_log.end(name, "process.crash")
         host.boot()
         return True
+
+    def begin_boot(self, name: str, at_least: Duration) -> None:
+        """Ignore the announcement, because a simulated machine boots instantly."""
+
+    def is_booting(self, name: str) -> bool:
+        return False
 
     def crash(
         self,
@@ -438,3 +457,18 @@ class World(BaseWorld[Host]):
             self._fault_log.begin(name, "clock.fault")
         else:
             self._fault_log.end(name, "clock.fault")
+
+
+def as_simulated(world: World) -> SimulatedWorld:
+    """Return the same world, typed for the calls that only a simulation supports.
+
+    Raises:
+        TypeError: The world is live. This is a bug in simswarm, because `live/support.py` must
+            refuse such a scenario before it runs.
+    """
+    if not isinstance(world, SimulatedWorld):
+        raise TypeError(
+            f"this operation needs a simulated world, but the run uses a {type(world).__name__}; "
+            "simswarm should have refused the scenario before the live run began"
+        )
+    return world

@@ -129,7 +129,7 @@ class GossipBecomesIdle(OutcomeCheck):
             return ""
         if self._counter is None:
             self._counter, self._has_changed = _MessageCounter(), False
-            self.run.world.observers.append(self._counter)
+            self.run.world.add_observer(self._counter)
             return "no message has been counted yet"
         count, self._counter.count = self._counter.count, 0
         has_changed, self._has_changed = self._has_changed, False

@@ -183,7 +183,7 @@ class WorkStaysWithinBounds(TimedCheck):
         self._fired: Counter[tuple[str, TimerKey]] = Counter()
         """(Node, timer) → the times that it has fired in this second since the last cause."""
         self._second = 0
-        run.world.observers.append(_StepObserver(self))
+        run.world.add_observer(_StepObserver(self))
 
     # ── writes ───────────────────────────────────────────────────────────────────────────────
 

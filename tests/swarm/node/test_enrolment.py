@@ -34,39 +34,39 @@ from simswarm.swarm.wire.control import (
     UpdateCluster,
 )
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 FOUNDER = NodeConfig("m1", "m1", NodeRole.MANAGER, ("m1",), (Member(1, "m1", "m1"),), True)
 
 
-def founded(**spec) -> World:
+def founded(**spec) -> SimulatedWorld:
     """`docker swarm init` on m1."""
-    world = World(1)
+    world = SimulatedWorld(1)
     world.add(replace(FOUNDER, cluster=ClusterSpec(**spec)))
     world.boot("m1")
     world.run(2 * SECOND)
     return world
 
 
-def cluster(world: World) -> Cluster:
+def cluster(world: SimulatedWorld) -> Cluster:
     return world.host("m1").node.manager.store.find(Cluster)[0]
 
 
-def add(world: World, name: str, token: str = "", **settings) -> None:
+def add(world: SimulatedWorld, name: str, token: str = "", **settings) -> None:
     token = token or cluster(world).root_ca.worker_token
     world.add(NodeConfig(name, name, NodeRole.WORKER, ("m1",), join_token=token), **settings)
     world.boot(name)
 
 
-def run(world: World, span: int) -> None:
+def run(world: SimulatedWorld, span: int) -> None:
     world.run(world.now + span)
 
 
-def own(world: World, name: str):
+def own(world: SimulatedWorld, name: str):
     return world.host(name).node.credentials
 
 
-def records(world: World, kind: str) -> list:
+def records(world: SimulatedWorld, kind: str) -> list:
     return [
         dict(record.fields) | {"node": record.node} for record in world.trace if record.kind == kind
     ]

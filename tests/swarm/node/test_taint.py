@@ -13,7 +13,7 @@ from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.wire.control import GetCluster, Rotate, UnlockSwarm, UpdateCluster
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.swarm.node.test_enrolment import FOUNDER, own
 
 
@@ -42,22 +42,22 @@ class Taps:
     def on_crash(self, host: Any) -> None: ...
 
 
-def ask(world: World, request: Any) -> Any:
+def ask(world: SimulatedWorld, request: Any) -> Any:
     answers: list[Any] = []
     world.call("m1", request, answers.append, 20 * SECOND)
     world.run(world.now + 1 * SECOND)
     return answers[0]
 
 
-def found_cluster(world: World) -> Cluster:
+def found_cluster(world: SimulatedWorld) -> Cluster:
     return world.host("m1").node.manager.store.find(Cluster)[0]
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_keys_stay_where_they_belong(seed):
-    world = World(seed)
+    world = SimulatedWorld(seed)
     taps = Taps()
-    world.observers.append(taps)
+    world.add_observer(taps)
     world.add(replace(FOUNDER, cluster=ClusterSpec(autolock=True)))
     world.boot("m1")
     world.run(2 * SECOND)
@@ -111,7 +111,7 @@ def test_keys_stay_where_they_belong(seed):
 
 def test_the_search_finds_a_key_that_is_present():
     """A swarm that isn't locked has its keys on the manager's disk in clear: they are found."""
-    world = World(1)
+    world = SimulatedWorld(1)
     world.add(replace(FOUNDER, members=(Member(1, "m1", "m1"),)))
     world.boot("m1")
     world.run(2 * SECOND)

@@ -35,7 +35,7 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.worlds.conformance.virtual import WALL, VirtualClock, VirtualLoop
 from tools.founding import prepare_swarm
 
@@ -101,13 +101,13 @@ class SimStage:
     """The simulated world."""
 
     def __init__(self, folder: Path) -> None:
-        self.world = World(SEED, profile=perfect())
+        self.world = SimulatedWorld(SEED, profile=perfect())
         self.records: list[tuple[Instant, str, str, Fields]] = []
         for image, pull in IMAGES.items():
             self.world.set_image(image, behaviour(pull))
         for config, identity in prepare_swarm(configs(), Entropy(SEED), WALL_EPOCH):
             self.world.add(config, identity=identity)
-        self.world.observers.append(self)
+        self.world.add_observer(self)
         self.world.mark_origin()
 
     def on_record(self, record: Any) -> None:

@@ -18,7 +18,7 @@ from simswarm.swarm.model.specs import NodeRole
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 
 class End:
@@ -155,7 +155,7 @@ class Gossip(FakeNode):
 def gossiping(count=3, seed=1, **settings):
     """A world of gossips, booted."""
     names = [f"m{number}" for number in range(1, count + 1)]
-    world = World(seed, boot=Gossip.boot, **settings)
+    world = SimulatedWorld(seed, boot=Gossip.boot, **settings)
     for name in names:
         world.add(config(name, names))
     for name in names:

@@ -8,7 +8,7 @@ from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.specs import ContainerSpec, NodeRole, Replicated, ServiceSpec, TaskSpec
 from simswarm.swarm.wire.control import CreateService
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tools.founding import prepare_swarm
 
 UP = 2 * SECOND
@@ -17,7 +17,7 @@ UP = 2 * SECOND
 
 def swarm(managers=3, workers=2, seed=1, **settings):
     """Managers that boot from a common member list, and workers; t = 0 is marked."""
-    world = World(seed, **settings)
+    world = SimulatedWorld(seed, **settings)
     names = tuple(f"m{number + 1}" for number in range(managers))
     members = tuple(Member(number + 1, name, name) for number, name in enumerate(names))
     configs = [

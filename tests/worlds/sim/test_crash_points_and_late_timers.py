@@ -9,7 +9,7 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.machine.disk import DiskFault
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.worlds.sim.bench import FakeNode, config, gossiping
 
 TICK = TimerKey("late", 0, "tick")
@@ -30,7 +30,7 @@ class Chatter(FakeNode):
 
 
 def chatting():
-    world = World(1, boot=Chatter.boot)
+    world = SimulatedWorld(1, boot=Chatter.boot)
     for name in ("m1", "m2"):
         world.add(config(name, ["m1", "m2"]))
         world.boot(name)
@@ -112,7 +112,7 @@ class Ticker(FakeNode):
 
 
 def ticking(lateness):
-    world = World(1, boot=Ticker.boot)
+    world = SimulatedWorld(1, boot=Ticker.boot)
     world.add(config("m1", ["m1"]))
     world.boot("m1")
     world.mark_origin()

@@ -23,7 +23,7 @@ from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.swarm.pki.verify import NOT_VERIFIED
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.profiles import perfect
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.worlds.sim.bench import FakeNode, config
 
 LATENCY = 100 * MICROSECOND
@@ -75,7 +75,7 @@ def world_of(*names, service_time=0, plans=None):
         pass
 
     Local.plans = dict(plans or {})
-    world = World(1, profile=perfect(), boot=Local.boot)
+    world = SimulatedWorld(1, profile=perfect(), boot=Local.boot)
     for name in names:
         world.add(config(name, names), service_time=service_time)
     for name in names:

@@ -21,7 +21,7 @@ from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import flaky, lan, perfect
 from simswarm.worlds.sim.recorder import trace_digest
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 from tests.worlds.sim.bench import FakeNode, Gossip, config, gossiping
 
 SPAN = 20 * SECOND
@@ -104,8 +104,8 @@ def test_trace_level_and_observers_change_neither_digest():
     assert len(full.trace) > 3 * len(plain.trace)
     assert trace_digest(full.trace) == trace_digest(plain.trace)
     watcher = Watcher()
-    watched = World(1, profile=flaky(), boot=Gossip.boot)
-    watched.observers.append(watcher)
+    watched = SimulatedWorld(1, profile=flaky(), boot=Gossip.boot)
+    watched.add_observer(watcher)
     names = [f"m{number}" for number in range(1, 5)]
     for name in names:
         watched.add(config(name, names))
@@ -128,7 +128,7 @@ def test_an_extra_observation_does_not_change_the_digest():
             super().react(given)
             self.out.observe("event", text=type(given).__name__)
 
-    plain, chatty = gossiping(), World(1, boot=Chatty.boot)
+    plain, chatty = gossiping(), SimulatedWorld(1, boot=Chatty.boot)
     for name in ("m1", "m2", "m3"):
         chatty.add(config(name, ["m1", "m2", "m3"]))
     for name in ("m1", "m2", "m3"):
@@ -140,7 +140,7 @@ def test_an_extra_observation_does_not_change_the_digest():
 
 def test_the_first_step_that_differs_is_found():
     def run(seed_of_m3, **settings):
-        world = World(1, boot=Gossip.boot, **settings)
+        world = SimulatedWorld(1, boot=Gossip.boot, **settings)
         names = ["m1", "m2", "m3"]
         for name in names:
             world.add(config(name, names))
@@ -188,9 +188,9 @@ def test_hash_seeds_do_not_matter():
 
 
 def test_records_before_the_origin_get_negative_times_when_it_is_marked():
-    world = World(1, boot=Gossip.boot)
+    world = SimulatedWorld(1, boot=Gossip.boot)
     watcher = Watcher()
-    world.observers.append(watcher)
+    world.add_observer(watcher)
     world.add(config("m1"))
     world.run(SECOND)
     world.boot("m1")
@@ -330,7 +330,7 @@ class Clerk(FakeNode):
 
 
 def clerks():
-    world = World(1, boot=Clerk.boot)
+    world = SimulatedWorld(1, boot=Clerk.boot)
     for name in ("now", "never"):
         world.add(config(name))
         world.boot(name)

@@ -17,7 +17,7 @@ Invariants:
     I2. A fault never affects a node's messages to itself.
     I3. Healing a fault twice, or one that has ended, does nothing.
 
-Faults are applied to messages in `links.py` and `streams.py`, and traced in `base_world.py`.
+Faults are applied to messages in `links.py` and `streams.py`, and traced in `worlds/world.py`.
 """
 
 from __future__ import annotations

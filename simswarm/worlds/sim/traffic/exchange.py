@@ -59,7 +59,7 @@ from simswarm.worlds.sim.traffic.tcp import (
     generate_data_timeouts,
     get_routing_tables,
 )
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 ARP_ATTEMPTS = 3
 IDLE_TIMEOUT: Duration = 15 * MINUTE
@@ -115,7 +115,7 @@ class Responder(Protocol):
 class ServerLookup(Protocol):
     """The interface through which a simulated request looks up servers and routing state."""
 
-    world: World
+    world: SimulatedWorld
     open_exchanges: int
 
     def get_forwarding_tables(self, node: str) -> NodeNetworks | None:

@@ -49,7 +49,7 @@ from simswarm.worlds.sim.traffic.requests import (
 )
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
 from simswarm.worlds.sim.traffic.tcp import Path, get_routing_tables
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 MAX_OPEN_EXCHANGES = 50_000
 """The maximum number of requests and downstream calls that are open at the same time."""
@@ -64,7 +64,7 @@ MAX_CALL_DEPTH = 32
 class Servers:
     """The registry of the simulated application servers in all containers."""
 
-    def __init__(self, world: World, directory: Directory, entropy: Entropy) -> None:
+    def __init__(self, world: SimulatedWorld, directory: Directory, entropy: Entropy) -> None:
         self.world, self.directory, self._entropy = world, directory, entropy
         self.open_exchanges = 0
         self._second, self._retries = 0, 0

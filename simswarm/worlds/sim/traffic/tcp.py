@@ -24,7 +24,7 @@ from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
 from simswarm.worlds.sim.traffic.arp import ArpCache
 from simswarm.worlds.sim.traffic.requests import Route
 from simswarm.worlds.sim.traffic.routing import find_node_by_address
-from simswarm.worlds.sim.world import World
+from simswarm.worlds.sim.world import SimulatedWorld
 
 INITIAL_WINDOW = 10
 """TCP's initial congestion window, in packets."""
@@ -76,7 +76,12 @@ class Path:
     __slots__ = ("_arp_cache", "_back", "_entry", "_forward", "_target", "route", "tables")
 
     def __init__(
-        self, world: World, entry: str, tables: NodeNetworks, route: Route, arp_cache: ArpCache
+        self,
+        world: SimulatedWorld,
+        entry: str,
+        tables: NodeNetworks,
+        route: Route,
+        arp_cache: ArpCache,
     ) -> None:
         """Create a path. `arp_cache` belongs to the container at the end of the route."""
         self.route, self._arp_cache = route, arp_cache

@@ -1,17 +1,21 @@
-"""The base class of simulated and live worlds: node control, client calls and network faults.
+"""The interface through which the runner drives a simulated or a live swarm.
 
-Both kinds of world run callbacks on a `SimEnvironment` and store the trace in a `Recorder`. A
-subclass starts and stops the nodes, and applies the network faults.
+    World ──┬── SimulatedWorld (`sim/world.py`)
+            └── RealTimeWorld (`simswarm/live/`) ──┬── LiveWorld: simswarm's nodes
+                                                   └── DockerWorld: Docker's own swarm
 
-The subclasses are in `world.py` (simulated machines) and `live/supervisor/world.py` (processes).
+`World` declares what every world can do, and implements what they share: the trace, client calls
+and the state of network faults. A subclass advances time, starts and stops the nodes, and applies
+the faults. What only a simulation can do is reached through `as_simulated` (`sim/world.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, product
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
@@ -23,8 +27,13 @@ from simswarm.swarm.node.contacts import with_managers
 from simswarm.worlds.sim.calls import Calls, Machine, OnReply
 from simswarm.worlds.sim.digest import Checkpoint, Digest
 from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.driver import Observer
 from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.disk import Lose
+from simswarm.worlds.sim.machine.engine import Fate
+from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.network.faults import (
     LINK_KINDS,
     Condition,
@@ -34,6 +43,7 @@ from simswarm.worlds.sim.network.faults import (
     NetworkFaults,
 )
 from simswarm.worlds.sim.network.kinds import get_message_tags
+from simswarm.worlds.sim.network.profiles import Profile
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder
 
@@ -48,16 +58,21 @@ class _NetworkFault(NamedTuple):
 
 
 @dataclass(eq=False, repr=False)
-class BaseWorld(Generic[AnyMachine]):
-    """A set of nodes, with methods to control them, call them and inject network faults."""
+class World(ABC):
+    """A set of nodes, with methods to control them, call them and inject faults."""
 
     env: SimEnvironment
+    images: Images
+    """The behavior of images, as the scenario describes it."""
+    registry: Registry
+    """The versions of images. A live run only looks up their behavior, and never pulls."""
     _recorder: Recorder
     _fault_log: FaultLog
     _faults: NetworkFaults
     _calls: Calls
     _digest: Digest
-    hosts: dict[str, AnyMachine] = field(default_factory=dict, init=False)
+    hosts: Mapping[str, Machine] = field(default_factory=dict, init=False)
+    """The machines, by their node's name. A subclass declares its own type of machine."""
     expected_boot_duration: Duration | None = field(default=None, init=False)
     """The expected boot duration of a real machine, from the call to `boot` until its node is up.
     None if the world has no real machines.
@@ -65,6 +80,17 @@ class BaseWorld(Generic[AnyMachine]):
     _islands: tuple[str, ...] = field(default=(), init=False)
     _network_faults: dict[FaultID, _NetworkFault] = field(default_factory=dict, init=False)
     """The network faults that still affect a link."""
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @abstractmethod
+    def run(self, until: Instant) -> None:
+        """Process everything that happens before the time `until` of `env`."""
+
+    @property
+    @abstractmethod
+    def wall_clock_epoch(self) -> Instant:
+        """The Unix time, in nanoseconds, that corresponds to the scenario's start (t = 0)."""
 
     @property
     def now(self) -> Instant:
@@ -90,6 +116,22 @@ class BaseWorld(Generic[AnyMachine]):
     def move_origin(self, delay: Duration) -> None:
         """Move t = 0 later by `delay`. Observers must adjust any timestamps they have stored."""
         self._recorder.move_origin(delay)
+
+    # ── the trace and the digest ─────────────────────────────────────────────────────────────
+
+    @abstractmethod
+    def add_observer(self, observer: Observer) -> None:
+        """Report all further trace records to an observer.
+
+        A simulated world also reports the boots, steps and crashes of its nodes.
+        """
+
+    @abstractmethod
+    def add_step(self, node: str, step: object) -> None:
+        """Hash an additional event, such as a client request, into the digest, if there is one.
+
+        `step` must be an immutable value.
+        """
 
     @property
     def trace(self) -> Sequence[TraceRecord]:
@@ -131,25 +173,23 @@ class BaseWorld(Generic[AnyMachine]):
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
-    def host(self, name: str) -> AnyMachine:
+    def host(self, name: str) -> Machine:
         """Return a machine by its node's name.
 
         Raises:
             NotFound: no such node.
         """
-        host = self.hosts.get(name)
-        if host is None:
-            raise NotFound(f"no node {name} exists")
-        return host
+        return get_host(self.hosts, name)
 
-    def add(self, config: NodeConfig) -> AnyMachine:
+    @abstractmethod
+    def add(self, config: NodeConfig) -> Machine:
         """Add a machine in the powered-off state."""
-        raise NotImplementedError
 
+    @abstractmethod
     def boot(self, name: str) -> bool:
         """Boot a machine. Return False if it is already up."""
-        raise NotImplementedError
 
+    @abstractmethod
     def begin_boot(self, name: str, at_least: Duration) -> None:
         """Announce that `boot` is about to start a machine that was powered off.
 
@@ -157,19 +197,41 @@ class BaseWorld(Generic[AnyMachine]):
         machines, because other machines boot instantly.
         """
 
+    @abstractmethod
     def is_booting(self, name: str) -> bool:
         """Return True between `begin_boot` and the time a real machine's node is up."""
-        return False
 
+    @abstractmethod
+    def is_registered(self, name: str) -> bool:
+        """Return True if a node has a session with a manager, as far as this world can observe."""
+
+    @abstractmethod
+    def crash(self, name: str, lose: Lose = "nothing", *, containers: Fate = "die") -> bool:
+        """Crash a node immediately. Return False if it is already down.
+
+        Args:
+            name: The node's name.
+            lose: The data that its disk loses.
+            containers: The effect of the crash on the node's containers.
+        """
+
+    @abstractmethod
+    def shut_down(self, name: str) -> None:
+        """Ask a node to stop gracefully, unless it is down."""
+
+    @abstractmethod
     def is_stopping(self, name: str) -> bool:
         """Return True if the node was asked to shut down and is still running."""
-        return False
 
+    @abstractmethod
+    def power_off(self, name: str) -> None:
+        """Power off a machine whose node is down, so that it drops packets silently."""
+
+    @abstractmethod
     def _set_config(self, config: NodeConfig) -> None:
         """Store the configuration that a machine uses from its next boot on."""
-        raise NotImplementedError
 
-    def add_machine(self, config: NodeConfig) -> AnyMachine:
+    def add_machine(self, config: NodeConfig) -> Machine:
         """Add a machine and boot it."""
         host = self.add(config)
         self.boot(config.name)
@@ -207,6 +269,20 @@ class BaseWorld(Generic[AnyMachine]):
         host.resume()
         return True
 
+    # ── containers ───────────────────────────────────────────────────────────────────────────
+
+    @abstractmethod
+    def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Change an image's behaviour from now on."""
+
+    @abstractmethod
+    def exit_container(self, node: str, task: str, code: int) -> bool:
+        """Make a task's container exit. Return False if it is known not to run on this node."""
+
+    @abstractmethod
+    def make_unhealthy(self, node: str, task: str) -> None:
+        """Make a task's container unhealthy."""
+
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def call(self, name: str, request: Value, on_reply: OnReply, timeout: Duration) -> int:
@@ -226,6 +302,10 @@ class BaseWorld(Generic[AnyMachine]):
         self._calls.cancel(id)
 
     # ── network faults ───────────────────────────────────────────────────────────────────────
+
+    @abstractmethod
+    def use_profile(self, profile: Profile) -> None:
+        """Use another profile of latencies and losses from now on."""
 
     @property
     def topology(self) -> PhysicalNetwork:
@@ -395,6 +475,18 @@ class BaseWorld(Generic[AnyMachine]):
         return tuple(
             name if self.topology.neighbours(name) else self.host(name).name for name in names
         )
+
+
+def get_host(hosts: Mapping[str, AnyMachine], name: str) -> AnyMachine:
+    """Return one of a world's machines by its node's name.
+
+    Raises:
+        NotFound: no such node.
+    """
+    host = hosts.get(name)
+    if host is None:
+        raise NotFound(f"no node {name} exists")
+    return host
 
 
 def _as_name_tuple(names: str | Sequence[str]) -> tuple[str, ...]:
