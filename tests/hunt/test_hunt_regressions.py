@@ -223,6 +223,41 @@ FOUND: dict[str, Plan] = {
             Change(300, "demote", "leader"),
         ),
     ),
+    "a vote that only a segment's header had was taken for unwritten": Plan(
+        seed=3749575938,
+        members=5,
+        tick=20,
+        election_ticks=3,
+        pre_vote=True,
+        fault_phase=497,
+        think=20,
+        snapshot_every=4,
+        session_life=120,
+        faults=(
+            Replay(0, 500, "any", 120),
+            Campaign(1, "m1"),
+            Isolate(100, 30, "m5"),
+            BadDisk(200, 30, "leader", fault="full"),
+            CrashOnEvent(200, "m5", "snapshot", "unsynced", 50),
+            CrashOnEvent(300, "m5", "snapshot", "unsynced", 50, 2),
+        ),
+    ),
+    "delayed votes elected a paused member after a later term had removed it": Plan(
+        seed=1857833488,
+        members=5,
+        tick=20,
+        election_ticks=7,
+        pre_vote=True,
+        transport="datagram",
+        fault_phase=601,
+        clients=1,
+        spares=1,
+        faults=(
+            Link(0, 500, "any", "any", latency=10, jitter=10, duplicate=10, reorder=10),
+            Change(50, "replace", "m5", "m6"),
+            Pause(200, "m5", 400),
+        ),
+    ),
 }
 
 

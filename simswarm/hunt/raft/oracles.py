@@ -146,6 +146,8 @@ class Oracles:
         """The term of the entry that began the last joint configuration."""
         self._commit_term = 0
         """The term of the leader that committed last."""
+        self._config_term = 0
+        """The term in which the latest configuration was committed."""
         self._leaders: dict[int, int] = {}
         """Term → id of its leader; `_newest` is the newest such term."""
         self._newest = 0
@@ -387,6 +389,8 @@ class Oracles:
         names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
         text = "{} leads term {} with only the votes of {}"
         self._require("elected by a majority", holds, text, state.name, raft.term, names)
+        if raft.term < self._config_term:
+            return  # Delayed votes have elected it, but a later term has deposed it already.
         committed = self.reference.config
         holds, text = (
             quorums_overlap(config, committed),
@@ -425,6 +429,7 @@ class Oracles:
                 duplicate, first = reference.duplicate_effect, reference.first_effect
                 self._require("exactly once", not duplicate, "{}", duplicate, entry=first)
                 if entry.kind is EntryKind.CONFIG:
+                    self._config_term = self._commit_term
                     self._count_membership_change(entry)
             rule = "applied entries match the log"
             if index >= len(effects):

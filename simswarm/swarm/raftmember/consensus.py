@@ -191,11 +191,12 @@ class Consensus:
             else:
                 # The snapshot came from a leader and replaces a different log, but the member
                 # crashed before it restarted its log.
-                entries, hard = (), on_disk.hard_state
-                self.recovered = (
-                    (log_start,) if hard is None else (log_start, codec.encode_record(hard))
-                )
+                entries = ()
+                self.recovered = (log_start,)
             self._load_snapshot(snapshot)
+        if on_disk.hard_state is not None:
+            # After a snapshot, only a segment's header may still have the term and the vote.
+            self.recovered = (*self.recovered, codec.encode_record(on_disk.hard_state))
         self.wal.repair(on_disk if continues else replace(on_disk, torn_bytes=0))
         if snapshot is not None and not continues:
             self.wal.restart(snapshot)
