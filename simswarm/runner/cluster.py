@@ -37,6 +37,7 @@ from simswarm.report.viewer import Page, Recording, build_swarm_page
 from simswarm.report.viewer.tables import render_swarm_table
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.events.client import StreamingCommand
+from simswarm.runner.events.handlers.processes import find_container
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     serialize_invariant,
@@ -641,10 +642,10 @@ class Cluster:
         unmatched = Resolver(self._view, Entropy(0)).describe_unmatched(find_selectors(event))
         if unmatched and not event.may_fail:
             raise NotFound(unmatched)
-        fault, executor = event.container, self._runner.simulation.actions
-        if fault is not None and not event.may_fail and not executor.find_container(fault):
-            service, place = fault.target.service, fault.target.node or fault.target.slot
-            raise NotFound(f"the container {service}.{place} is not running")
+        wanted = None if event.container is None else event.container.target
+        if wanted is not None and not event.may_fail and not find_container(self._view, wanted):
+            place = wanted.node or wanted.slot
+            raise NotFound(f"the container {wanted.service}.{place} is not running")
 
     def find_ineffective_actions(self) -> dict[str, str]:
         """Return name → reason for each action that hasn't taken effect, although it must.

@@ -33,7 +33,6 @@ WRITERS = {
     "RecordPattern",
     "_fault",
     "_record",
-    "_record_firing",
     "_record_step",
     "_send_trace_record",
 }

@@ -118,9 +118,9 @@ def run_example(verb: str) -> Observation:
     calls, ends = set(), []
     undo = EventExecutor.undo
 
-    def record_undo(executor, event, done):
-        ends.append(done.end)
-        undo(executor, event, done)
+    def record_undo(executor, event, performed):
+        ends.append(performed.applied.undo)
+        undo(executor, event, performed)
 
     def record_calls(method):
         def wrapper(*args, **kwargs):
@@ -296,6 +296,6 @@ def test_an_action_survives_locking(verb):
 )
 def test_an_action_whose_target_matches_no_node_leaves_the_run_undecided(verb):
     run, executor = run_with_executor(write_example(verb, target="zone=nowhere"))
-    assert executor._view.event_log.explain_no_effect("example"), "call _record_firing with idle"
+    assert executor._view.event_log.explain_no_effect("example"), "return `no_effect`"
     assert run.verdict == "undecided"
     assert [(premise.event, premise.cause) for premise in run.unmet_premises] == [(1, "target")]

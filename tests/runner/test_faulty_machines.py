@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.runner.events.node_faults import MachineFaults
+from simswarm.runner.events.handlers.machines import MachineFaults
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model.actions import ClockFault, DiskFault, Slow
 from simswarm.swarm.base.time import MILLISECOND

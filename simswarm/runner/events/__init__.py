@@ -1,8 +1,9 @@
 """Fires a scenario's events, and executes their actions.
 
-    timeline (when) ──> event_executor (what) ──┬─> node_faults, topology_faults, boots, images
-                                                └─> operator, patching, recorded_calls ──> client
+    timeline (when) ──> event_executor ──┬─> handlers/ (what each action does) ──> World
+                                         ├─> command_sender ──> client (docker commands)
+                                         └─> reporter (the trace, warnings and the event log)
 
-`recording` keeps the events that are injected into a running swarm. `state/event_log.py` records
-whether an event took effect.
+The handlers build on `event_targets`, `power`, `boots`, `topology_faults`, `operator` and
+`patching`. `recording` keeps the events that are injected into a running swarm.
 """

@@ -8,7 +8,7 @@ sets no boot time, no delay is added.
 
 Invariant: all other components treat a booting machine as down.
 
-Event targets are resolved, and events are recorded, in `event_executor.py`.
+`power.py` decides whether a machine may boot, and starts its node.
 """
 
 from __future__ import annotations

@@ -22,10 +22,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import IntEnum
 from heapq import heappop, heappush
-from typing import Any
+from typing import Any, NamedTuple
 
-from simswarm.runner.events.event_executor import EventExecutor, UndoAction
+from simswarm.runner.events.event_executor import EventExecutor, PerformedAction
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.events import EventTimes
 from simswarm.scenario.grammar.cel import Condition
@@ -36,9 +37,31 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.distributions import Draws, sampler
 
-UNDO, FIRE = 0, 1
 NEMESIS_NUMBER = 2**63
 """The event number of the start and end of random faults; it sorts after all others."""
+
+
+class _Operation(IntEnum):
+    """The operations on an event, in the order in which they run at one instant."""
+
+    UNDO = 0
+    FIRE = 1
+
+
+class _QueueEntry(NamedTuple):
+    """An operation that is due at a known time. Entries sort in the order in which they run."""
+
+    at: Instant
+    number: int
+    """The index of the event among the scenario's events."""
+    operation: _Operation
+
+
+class _ActiveOccurrence(NamedTuple):
+    """An occurrence of an event with `for` that has not been undone yet."""
+
+    id: str | None
+    performed: PerformedAction
 
 
 @dataclass(slots=True, eq=False)
@@ -50,8 +73,9 @@ class _PlannedEvent:
     is_endless: bool
     """True if the event, or others like it, may go on forever, and so must not prolong the run."""
     fired: int = 0
-    undos: list[tuple[str | None, UndoAction]] = field(default_factory=list)
-    """The occurrences that are still active: the id of each, and how to undo it."""
+    """The number of times that the event has fired."""
+    active: list[_ActiveOccurrence] = field(default_factory=list)
+    """The occurrences that are still to be undone, oldest first."""
     condition_value: bool = True
     """The value of a `when` condition when it was last evaluated."""
 
@@ -68,7 +92,7 @@ class Timeline:
         window: TimeRange | None = None,
     ) -> None:
         """Plan the events. `window` is the period in which the nemesis injects faults, if any."""
-        self.lateness: Callable[[], Duration] = int
+        self.lateness: Callable[[], Duration] = lambda: 0
         """Returns how much later than `now` an action really happens; 0 in a simulation."""
         self.are_injections_endless = False
         """True if the events that are injected from now on may never stop coming."""
@@ -85,14 +109,18 @@ class Timeline:
         self._event_times = event_times
         self._executor = executor
         self._entropy = entropy
-        self._queue: list[tuple[Instant, int, int]] = []
-        """A heap of (time, number of the event, UNDO or FIRE)."""
-        self._by_trigger: dict[str, list[_PlannedEvent]] = {}
+        self._queue: list[_QueueEntry] = []
+        """A heap of the operations whose time is known."""
+        self._followers: dict[str, list[_PlannedEvent]] = {}
+        """Event id → the events whose `after` refers to it."""
         self._waiting: list[_PlannedEvent] = []
-        self._last: Instant = 0
-        """The time of the last action."""
-        self._required: Instant | None = None
+        """The events whose `when` condition has not become true yet."""
+        self._last_action: Instant = 0
+        """The time of the latest action that prolongs the run."""
+        self._required_end: Instant | None = None
         """The result of `get_required_end_time`, until an event is scheduled or becomes due."""
+
+    # ── scheduling ───────────────────────────────────────────────────────────────────────────
 
     def begin(self, variables: Mapping[str, Any]) -> None:
         """Schedule the events with a fixed time, and evaluate the conditions for the first time."""
@@ -101,13 +129,13 @@ class Timeline:
                 case At() | Every() as trigger:
                     self._schedule_first_firing(planned, trigger)
                 case AfterEvent(id, _):
-                    self._by_trigger.setdefault(id, []).append(planned)
+                    self._followers.setdefault(id, []).append(planned)
                 case Condition() as condition:
                     planned.condition_value = condition.evaluate(variables)
                     self._waiting.append(planned)
         if self._window is not None:
-            heappush(self._queue, (self._window.start, NEMESIS_NUMBER, FIRE))
-            heappush(self._queue, (self._window.end, NEMESIS_NUMBER, FIRE))
+            heappush(self._queue, _QueueEntry(self._window.start, NEMESIS_NUMBER, _Operation.FIRE))
+            heappush(self._queue, _QueueEntry(self._window.end, NEMESIS_NUMBER, _Operation.FIRE))
 
     def inject(self, events: Mapping[int, Event], now: Instant) -> None:
         """Add events with `at` or `every` under the next indexes, and fire those that are due."""
@@ -121,21 +149,8 @@ class Timeline:
         finally:
             for number, event in events.items():
                 # Forget what is over or was refused: a served swarm can get millions of events.
-                if event.at == now and not self._plan[number].undos:
+                if event.at == now and not self._plan[number].active:
                     del self._plan[number]
-
-    def _schedule_first_firing(self, planned: _PlannedEvent, trigger: At | Every) -> None:
-        if isinstance(trigger, At):
-            self._schedule_action(trigger.at, planned, FIRE)
-        elif trigger.start is not None:
-            self._schedule_action(trigger.start, planned, FIRE)
-        else:
-            self._schedule_action(self._draw_period(trigger.period, planned), planned, FIRE)
-
-    def stop(self) -> None:
-        """Cancel all future events. Active events are still reverted at their scheduled end."""
-        self._queue = sorted(entry for entry in self._queue if entry[2] == UNDO)
-        self._waiting.clear()
 
     def check_conditions(self, variables: Mapping[str, Any], now: Instant) -> None:
         """Evaluate the conditions; schedule the events whose condition has become true."""
@@ -143,88 +158,187 @@ class Timeline:
         for planned in self._waiting:
             trigger = planned.event.trigger
             assert isinstance(trigger, Condition)
-            was_true, planned.condition_value = planned.condition_value, trigger.evaluate(variables)
+            was_true = planned.condition_value
+            planned.condition_value = trigger.evaluate(variables)
             if planned.condition_value and not was_true:
                 triggered.append(planned)
         for planned in triggered:
             self._waiting.remove(planned)
-            self._schedule_action(now, planned, FIRE)
+            self._schedule_action(now, planned, _Operation.FIRE)
+
+    def on_patch_end(self, event: Event, now: Instant) -> None:
+        """Record that a rolling maintenance has ended, and schedule the events that follow it."""
+        self._required_end = None
+        if not event.is_endless:
+            self._last_action = now
+        if event.id is not None and self._event_times.get_reference_time(event.id) == now:
+            self._schedule_followers(event.id, now)
+
+    def stop(self) -> None:
+        """Cancel all future events. Active events are still reverted at their scheduled end."""
+        self._queue = sorted(entry for entry in self._queue if entry.operation is _Operation.UNDO)
+        self._waiting.clear()
+
+    def _schedule_first_firing(self, planned: _PlannedEvent, trigger: At | Every) -> None:
+        if isinstance(trigger, At):
+            at = trigger.at
+        elif trigger.start is not None:
+            at = trigger.start
+        else:
+            at = self._draw_period(trigger.period, planned)
+        self._schedule_action(at, planned, _Operation.FIRE)
+
+    def _schedule_repetition(self, planned: _PlannedEvent, trigger: Every, now: Instant) -> None:
+        if trigger.times is not None and planned.fired >= trigger.times:
+            return
+        at = now + max(1, self._draw_period(trigger.period, planned))
+        if trigger.until is None or at <= trigger.until:
+            self._schedule_action(at, planned, _Operation.FIRE)
+
+    def _schedule_followers(self, id: str, now: Instant) -> None:
+        """Schedule the events whose `after` trigger refers to the given event."""
+        for follower in self._followers.get(id, ()):
+            trigger = follower.event.trigger
+            assert isinstance(trigger, AfterEvent)
+            self._schedule_action(now + self.lateness() + trigger.delay, follower, _Operation.FIRE)
+
+    def _schedule_action(self, at: Instant, planned: _PlannedEvent, operation: _Operation) -> None:
+        heappush(self._queue, _QueueEntry(at, planned.number, operation))
+        self._required_end = None
+
+    def _draw_period(self, period: Distribution, planned: _PlannedEvent) -> int:
+        stream = self._entropy.fork(f"{planned.number}/{planned.fired}")
+        return Draws(stream).duration(sampler(period))
+
+    # ── firing and undoing ───────────────────────────────────────────────────────────────────
 
     @property
     def next_due(self) -> Instant | None:
         """The time at which the next action is due, if there is one."""
-        return self._queue[0][0] if self._queue else None
+        return self._queue[0].at if self._queue else None
 
     def run_due(self, now: Instant) -> None:
         """Fire and undo the events that are due."""
-        while self._queue and self._queue[0][0] <= now:
-            _, number, kind = heappop(self._queue)
-            self._required = None
-            if number == NEMESIS_NUMBER:
+        while self._queue and self._queue[0].at <= now:
+            entry = heappop(self._queue)
+            self._required_end = None
+            if entry.number == NEMESIS_NUMBER:
                 self._toggle_nemesis(now)
                 continue
-            planned = self._plan[number]
+            planned = self._plan[entry.number]
             if not planned.is_endless:
-                self._last = now
-            if kind == FIRE:
+                self._last_action = now
+            if entry.operation is _Operation.FIRE:
                 self._fire_event(planned, now)
             else:
-                occurrence, done = planned.undos.pop(0)
-                if occurrence is not None:
-                    self._event_times.undo(occurrence, now)
-                self._executor.undo(planned.event, done)
+                self._undo_event(planned, now)
+
+    def _fire_event(self, planned: _PlannedEvent, now: Instant) -> None:
+        event = planned.event
+        planned.fired += 1
+        occurrence = self._record_firing_time(event, now)
+        performed = self._executor.perform(planned.number, event)
+        if event.undo_after is not None:
+            planned.active.append(_ActiveOccurrence(occurrence, performed))
+            if occurrence is not None:
+                self._event_times.undo_due[occurrence] = now + event.undo_after
+            self._schedule_action(now + event.undo_after, planned, _Operation.UNDO)
+        if isinstance(event.trigger, Every):
+            self._schedule_repetition(planned, event.trigger, now)
+        if planned.fired == 1 and event.id is not None:
+            # The followers of a `patch` that is still under way are scheduled by `on_patch_end`.
+            is_complete = self._event_times.get_reference_time(event.id) is not None
+            if is_complete:
+                self._schedule_followers(event.id, now)
+
+    def _record_firing_time(self, event: Event, now: Instant) -> str | None:
+        """Record that an event fires, and return the id of this occurrence, if it has one."""
+        if event.id is None:
+            return None
+        if event.every is not None:
+            return self._event_times.repeat(event.id, now)
+        self._event_times.fire(event.id, now)
+        return event.id
+
+    def _undo_event(self, planned: _PlannedEvent, now: Instant) -> None:
+        oldest = planned.active.pop(0)
+        if oldest.id is not None:
+            self._event_times.undo(oldest.id, now)
+        self._executor.undo(planned.event, oldest.performed)
 
     def _toggle_nemesis(self, now: Instant) -> None:
         """Start random fault injection on the first call, and stop it on the second."""
-        self._last = now
+        self._last_action = now
         times = self._event_times
         if times.began is None:
             assert self._window is not None
-            times.began, times.undo_due[NEMESIS] = now, self._window.end
+            times.began = now
+            times.undo_due[NEMESIS] = self._window.end
             self._executor.record_nemesis_state(active=True)
             return
         times.fire(NEMESIS, now)
         times.undo(NEMESIS, now)
         self._executor.record_nemesis_state(active=False)
-        self._schedule_dependent_events(NEMESIS, now)
+        self._schedule_followers(NEMESIS, now)
 
-    def _schedule_dependent_events(self, id: str, now: Instant) -> None:
-        """Schedule the events whose `after` trigger refers to the given event."""
-        for follower in self._by_trigger.get(id, ()):
-            trigger = follower.event.trigger
-            assert isinstance(trigger, AfterEvent)
-            self._schedule_action(now + self.lateness() + trigger.delay, follower, FIRE)
-
-    def on_patch_end(self, event: Event, now: Instant) -> None:
-        """Record that a rolling maintenance has ended, and schedule the events that follow it."""
-        self._required = None
-        if not event.is_endless:
-            self._last = now
-        if event.id is not None and self._event_times.get_reference_time(event.id) == now:
-            self._schedule_dependent_events(event.id, now)
+    # ── the end of the run ───────────────────────────────────────────────────────────────────
 
     def get_required_end_time(self) -> Instant:
         """Return the time of the last scheduled event, including events triggered by other events.
 
         Endless events and those that wait for a condition don't prolong a run.
         """
-        if self._required is not None:
-            return self._required
-        queue: dict[int, list[tuple[Instant, int]]] = {}
-        for at, number, kind in self._queue:
-            queue.setdefault(number, []).append((at, kind))
-        ends = [self._last, 0 if self._window is None else self._window.end]
-        for planned in self._plan.values():
-            trigger, undo = planned.event.trigger, planned.event.undo_after or 0
-            pending = [at for at, _ in queue.get(planned.number, ())]
-            if pending and not planned.is_endless:
-                is_over = planned.fired and not isinstance(trigger, Every)
-                ends.append(max(pending) + (0 if is_over else undo))
-            elif isinstance(trigger, AfterEvent) and not planned.fired:
-                before = self._find_firing_time(trigger.id, queue)
-                ends.append(0 if before is None else before + trigger.delay + undo)
-        self._required = max(ends)
-        return self._required
+        if self._required_end is None:
+            queued: dict[int, list[_QueueEntry]] = {}
+            for entry in self._queue:
+                queued.setdefault(entry.number, []).append(entry)
+            ends = [self._find_end_time(planned, queued) for planned in self._plan.values()]
+            nemesis_end = 0 if self._window is None else self._window.end
+            self._required_end = max(self._last_action, nemesis_end, *ends)
+        return self._required_end
+
+    def _find_end_time(
+        self, planned: _PlannedEvent, queued: Mapping[int, Sequence[_QueueEntry]]
+    ) -> Instant:
+        """Return the time until which an event prolongs the run, or 0 if it doesn't."""
+        trigger = planned.event.trigger
+        duration = planned.event.undo_after or 0
+        if planned.number in queued and not planned.is_endless:
+            latest = max(queued[planned.number]).at
+            is_only_undo_left = planned.fired > 0 and not isinstance(trigger, Every)
+            return latest if is_only_undo_left else latest + duration
+        if isinstance(trigger, AfterEvent) and not planned.fired:
+            reference = self._find_firing_time(trigger.id, queued)
+            return 0 if reference is None else reference + trigger.delay + duration
+        return 0
+
+    def _find_firing_time(
+        self, id: str, queued: Mapping[int, Sequence[_QueueEntry]]
+    ) -> Instant | None:
+        """Return the time at which the event of this id fires, if it is known.
+
+        Follow a chain of `after` triggers back to an event that has fired or is queued.
+        """
+        delay = 0
+        seen: set[str] = set()
+        while id not in seen:
+            seen.add(id)
+            if id in self._event_times.fired:
+                return self._event_times.resolve_time(AfterEvent(id, delay))
+            if id == NEMESIS and self._window is not None:
+                return self._window.end + delay
+            planned = self._by_id.get(id)
+            if planned is None:
+                return None
+            entries = queued.get(planned.number, ())
+            if times := [entry.at for entry in entries if entry.operation is _Operation.FIRE]:
+                return min(times) + delay
+            trigger = planned.event.trigger
+            if not isinstance(trigger, AfterEvent):
+                return None
+            id = trigger.id
+            delay += trigger.delay
+        return None
 
     def find_unfired_events(self) -> list[FailedEvent]:
         """Return the events that have not fired, in file order, each with the reason."""
@@ -246,65 +360,3 @@ class Timeline:
                 return f"the event was still waiting for '{id}' when the run ended"
             case _:
                 return "the run ended before the event was due"
-
-    def _fire_event(self, planned: _PlannedEvent, now: Instant) -> None:
-        event = planned.event
-        planned.fired += 1
-        first = planned.fired == 1
-        occurrence = event.id
-        if event.id is not None and event.every is not None:
-            occurrence = self._event_times.repeat(event.id, now)
-        elif event.id is not None:
-            self._event_times.fire(event.id, now)
-        done = self._executor.perform(planned.number, event)
-        if event.undo_after is not None:
-            planned.undos.append((occurrence, done))
-            if occurrence is not None:
-                self._event_times.undo_due[occurrence] = now + event.undo_after
-            self._schedule_action(now + event.undo_after, planned, UNDO)
-        if isinstance(event.trigger, Every):
-            self._schedule_repetition(planned, event.trigger, now)
-        if (
-            first
-            and event.id is not None
-            and self._event_times.get_reference_time(event.id) is not None
-        ):
-            self._schedule_dependent_events(event.id, now)
-
-    def _schedule_repetition(self, planned: _PlannedEvent, trigger: Every, now: Instant) -> None:
-        if trigger.times is not None and planned.fired >= trigger.times:
-            return
-        at = now + max(1, self._draw_period(trigger.period, planned))
-        if trigger.until is None or at <= trigger.until:
-            self._schedule_action(at, planned, FIRE)
-
-    def _schedule_action(self, at: Instant, planned: _PlannedEvent, kind: int) -> None:
-        heappush(self._queue, (at, planned.number, kind))
-        self._required = None
-
-    def _draw_period(self, period: Distribution, planned: _PlannedEvent) -> int:
-        stream = self._entropy.fork(f"{planned.number}/{planned.fired}")
-        return Draws(stream).duration(sampler(period))
-
-    def _find_firing_time(
-        self, id: str, queue: Mapping[int, Sequence[tuple[Instant, int]]]
-    ) -> Instant | None:
-        """Return the time at which the event of this id fires, if it is known."""
-        delay, seen = 0, set[str]()
-        while id not in seen:
-            seen.add(id)
-            if id in self._event_times.fired:
-                return self._event_times.resolve_time(AfterEvent(id, delay))
-            if id == NEMESIS and self._window is not None:
-                return self._window.end + delay
-            planned = self._by_id.get(id)
-            if planned is None:
-                return None
-            pending = [at for at, kind in queue.get(planned.number, ()) if kind == FIRE]
-            if pending:
-                return min(pending) + delay
-            trigger = planned.event.trigger
-            if not isinstance(trigger, AfterEvent):
-                return None
-            id, delay = trigger.id, delay + trigger.delay
-        return None

@@ -1,4 +1,4 @@
-"""Executes `call` events, which replay control API requests recorded by `simswarm serve`.
+"""Handles `call` events, which replay control API requests recorded by `simswarm serve`.
 
 A served session and the replay of its recording both send their requests through this module.
 """
@@ -10,6 +10,12 @@ from functools import partial
 
 from simswarm.docker.addresses import NodeAddresses, parse_endpoint
 from simswarm.runner.events.client import FOREVER, RESPONSE_TIMEOUT
+from simswarm.runner.events.handler_interface import (
+    AppliedAction,
+    NoEffect,
+    Occurrence,
+    PreparedAction,
+)
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
@@ -21,27 +27,42 @@ from simswarm.worlds.sim.calls import OnReply
 from simswarm.worlds.world import World
 
 
-class RecordedCalls:
+class CallHandler:
     """Sends the recorded control API requests (`call` events) of a run."""
 
     def __init__(
         self, world: World, addresses: NodeAddresses, adapt: Callable[[Value], Value]
     ) -> None:
-        self._world, self._addresses, self._adapt = world, addresses, adapt
+        self._world = world
+        self._addresses = addresses
+        self._adapt = adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
 
-    def perform(self, id: str | None, action: actions.Call, listener: OnReply) -> None:
-        """Send a `call` event's request, cancel an earlier request, or change a node's address."""
+    def prepare(self, occurrence: Occurrence, action: actions.Call) -> PreparedAction:
+        """Return the node that is about to be called, or the reason why it can't be."""
+        if action.node not in self._world.hosts:
+            remark = f"there is no node {action.node}"
+            return PreparedAction(text=action.text, remarks=[remark], no_effect=NoEffect.FAILED)
+        return PreparedAction(
+            targets=(action.node,), text=action.text, apply=partial(self._apply, occurrence, action)
+        )
+
+    def _apply(self, occurrence: Occurrence, action: actions.Call) -> AppliedAction:
+        """Change a node's address, cancel an earlier request, or send the event's request."""
         if action.advertise is not None:
             self._addresses.advertise(action.node, parse_endpoint(action.advertise))
-            return
-        if action.request is None:
+        elif action.request is None:
             self._world.cancel_call(self._open.pop(action.cancel or "", 0))
-            return
+        else:
+            self._send(occurrence, action, action.request)
+        return AppliedAction()
+
+    def _send(self, occurrence: Occurrence, action: actions.Call, request: Value) -> None:
+        id = occurrence.event.id
         timeout = FOREVER if _is_streaming_call(action) else RESPONSE_TIMEOUT
-        on_reply = partial(self._on_reply, listener, id, action, self._world.t)
-        call = self._world.call(action.node, self._adapt(action.request), on_reply, timeout)
+        on_reply = partial(self._on_reply, occurrence.respond, id, action, self._world.t)
+        call = self._world.call(action.node, self._adapt(request), on_reply, timeout)
         if id is not None:
             self._open[id] = call
 

@@ -1,4 +1,4 @@
-"""Injects, combines and removes node faults: disk, memory and clock faults, and slowdowns.
+"""Handles the faults of machines: disk, memory and clock faults, and slowdowns.
 
     disk       faults of one node add up: delays are summed, errors are independent
     memory     the amounts are summed
@@ -10,17 +10,28 @@ Invariants:
         data stays corrupted.
     I2. A node that halted because of a disk fault boots again when the fault ends.
 
-Event targets are resolved in `event_executor.py`. Disks are simulated in `sim/machine/`.
+Disks, memory and clocks are simulated in `worlds/sim/machine/`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeAlias, assert_never
 
 from simswarm.runner.bootstrap import PPB_PER_PPM
+from simswarm.runner.events.event_targets import EventTargets
+from simswarm.runner.events.handler_interface import (
+    AppliedAction,
+    NoEffect,
+    Occurrence,
+    PreparedAction,
+)
+from simswarm.runner.events.power import MachinePower
+from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.quantities import WHOLE
-from simswarm.scenario.model import Machine, actions
+from simswarm.scenario.model import Event, Machine, actions
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import union_probability
@@ -30,6 +41,121 @@ from simswarm.worlds.world import World
 MachineFault: TypeAlias = (
     actions.DiskFault | actions.MemoryFault | actions.ClockFault | actions.Slow
 )
+
+LOG_DIRECTORIES = ("wal/", "snap/")
+"""The directories of a manager's Raft log and snapshots."""
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class MachineHandler:
+    """Injects the faults of machines."""
+
+    _world: World
+    _view: ClusterView
+    _targets: EventTargets
+    _power: MachinePower
+    _faults: MachineFaults
+
+    def prepare(self, occurrence: Occurrence, action: MachineFault) -> PreparedAction:
+        """Return what a fault is about to do."""
+        nodes, missed = self._targets.resolve(occurrence, action.target)
+        remarks = self._targets.describe_missing(occurrence, action.target, nodes)
+        has_effect = bool(nodes)
+        match action:
+            case actions.DiskFault():
+                if action.corrupt is not None:
+                    workers = [name for name in nodes if name not in self._view.members]
+                    if workers:
+                        remarks.append(f"{' and '.join(workers)} has no Raft log to corrupt")
+                    if action.model_fields_set == {"target", "corrupt"}:
+                        has_effect = len(workers) < len(nodes)
+                apply = partial(self._inject_disk_fault, occurrence.event, action, nodes)
+            case actions.MemoryFault():
+                remarks += self._describe_exceeded_memory(action, nodes)
+                apply = partial(self._use_memory, action, nodes)
+            case actions.ClockFault():
+                apply = partial(self._inject_clock_fault, action, nodes)
+            case actions.Slow():
+                apply = partial(self._slow_down, action, nodes)
+            case _:
+                assert_never(action)
+        return PreparedAction(
+            targets=nodes,
+            remarks=remarks,
+            missed=missed,
+            no_effect=None if has_effect else NoEffect.FAILED,
+            apply=apply,
+        )
+
+    def _inject_disk_fault(
+        self, event: Event, action: actions.DiskFault, nodes: tuple[str, ...]
+    ) -> AppliedAction:
+        undo = partial(self._end_disk_fault, event, self._faults.begin(nodes, action))
+        if action.corrupt is None:
+            return AppliedAction(nodes=nodes, undo=undo, pending=self._expect_return(nodes))
+        world = as_simulated(self._world)
+        managers = [name for name in nodes if name in self._view.members]
+        failures = []
+        for name in managers:
+            corrupted_records = world.damage_disk(name, action.corrupt, LOG_DIRECTORIES)
+            if not corrupted_records:
+                failures.append(f"the Raft log of {name} is too short to be corrupted")
+        return AppliedAction(nodes=nodes, undo=undo, failures=failures)
+
+    def _end_disk_fault(self, event: Event, fault: int) -> None:
+        """End a disk fault, and reboot the nodes that it has halted."""
+        for name in self._faults.end(fault):
+            if name in self._view.truth.halted and self._faults.has_healthy_disk(name):
+                self._power.boot_after(event, name)
+
+    def _describe_exceeded_memory(
+        self, action: actions.MemoryFault, nodes: Sequence[str]
+    ) -> list[str]:
+        remarks = []
+        for name in nodes:
+            total = self._world.host(name).config.description.resources.memory_bytes
+            if self._faults.sum_memory_usage(name) + action.used > total:
+                remarks.append(
+                    f"other processes use more memory than {name} has: the kernel kills only "
+                    "containers in this model, and none without declared memory"
+                )
+        return remarks
+
+    def _use_memory(self, action: actions.MemoryFault, nodes: tuple[str, ...]) -> AppliedAction:
+        fault = self._faults.begin(nodes, action)
+        # Containers that have outlived their dockerd can still be killed.
+        has_containers = any(node in nodes for node, _ in self._view.truth.containers)
+        return AppliedAction(
+            nodes=nodes,
+            undo=partial(self._faults.end, fault),
+            pending=None if has_containers else self._expect_return(nodes),
+        )
+
+    def _inject_clock_fault(
+        self, action: actions.ClockFault, nodes: tuple[str, ...]
+    ) -> AppliedAction:
+        fault = self._faults.begin(nodes, action)
+        return AppliedAction(
+            nodes=nodes,
+            undo=partial(self._faults.end, fault),
+            pending=self._expect_return(nodes),
+        )
+
+    def _slow_down(self, action: actions.Slow, nodes: tuple[str, ...]) -> AppliedAction:
+        fault = self._faults.begin(nodes, action)
+        return AppliedAction(
+            nodes=nodes,
+            undo=partial(self._faults.end, fault),
+            is_active=partial(self._faults.is_slowed_by, nodes, action),
+            pending=self._expect_return(nodes),
+        )
+
+    def _expect_return(self, nodes: Sequence[str]) -> Callable[[], str] | None:
+        """Return a fault's `pending`: if all its nodes are down, one of them must start again."""
+        if any(name not in self._view.truth.down for name in nodes):
+            return None
+        reason = f"{', '.join(nodes)} stayed down during the fault"
+        return self._power.expect_start_or_stop(nodes, reason)
 
 
 class MachineFaults:

@@ -1,0 +1,95 @@
+"""Sends the docker commands of events, and records their results in the `EventLog`.
+
+The commands are built in `handlers/commands.py`, and `client.py` runs them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+from simswarm.docker.client import Done
+from simswarm.docker.client.commands.service import UpdateCommand
+from simswarm.runner.events.client import ClientRequest, Clients
+from simswarm.runner.state.event_log import Command, Firing
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model import Event, actions
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.objects import UpdateState
+from simswarm.swarm.pki.tokens import without_secrets
+from simswarm.swarm.wire.control import Result, ServiceResult, UpdateService
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class CommandSender:
+    """Starts the docker commands of events, and follows them until they have finished."""
+
+    _view: ClusterView
+    _clients: Clients
+    _warn: Callable[[Event, str], None]
+
+    def send(self, request: ClientRequest, firing: Firing, respond: Callable[[Done], None]) -> None:
+        """Start a command that must succeed for `firing` to take effect.
+
+        `respond` receives the result, unless the command has `retry` and runs in the background.
+        """
+        event = firing.event
+        command = firing.start_command(f"docker {without_secrets(request.method)}")
+        request.event = event.id
+        request.occurrence = firing.occurrence
+        request.may_fail = bool(event.may_fail)
+        request.on_attempt = command.record_attempt
+        if firing.occurrence is not None:
+            self._view.action_results.response_times.setdefault(firing.occurrence, None)
+        if request.retry is None:
+            command.state = "running"
+            request.on_done = partial(self._on_done, firing, command, respond)
+        service = _find_updated_service(event.action)
+        if service is not None and not self._has_unfinished_update(service):
+            request.on_result = partial(self._check_update, firing)
+        self._clients.ask(request)
+
+    def _on_done(
+        self, firing: Firing, command: Command, respond: Callable[[Done], None], done: Done
+    ) -> None:
+        command.state = "finished"
+        self._view.event_log.forget_if_successful(firing)
+        respond(done)
+
+    def _has_unfinished_update(self, name: str) -> bool:
+        """Return True if a rollout is paused or in progress; any update then starts it again."""
+        service = self._view.committed.services_by_name.get(name)
+        status = None if service is None else service.update
+        finished = UpdateState.COMPLETED, UpdateState.ROLLBACK_COMPLETED
+        return status is not None and status.state not in finished
+
+    def _check_update(self, firing: Firing, request: Value, result: Result) -> None:
+        """Warn about an update that left the service's spec as it is.
+
+        An `update` event then counts as having had no effect. A `docker` event doesn't, because it
+        may be meant to show how Docker treats the command.
+        """
+        if not isinstance(request, UpdateService) or not isinstance(result, ServiceResult):
+            return
+        spec = result.service.spec
+        if spec != result.service.previous_spec:
+            return
+        event = firing.event
+        force = "force: true" if event.update else "--force"
+        message = (
+            f"the update changed nothing in {spec.name}; to replace its tasks anyway, add '{force}'"
+        )
+        if event.update:
+            firing.idle = message
+            firing.missed = message
+        if not self._view.event_log.has_taken_effect(firing.number):
+            self._warn(event, message)
+
+
+def _find_updated_service(action: actions.Action) -> str | None:
+    """Return the service that an action updates, or None if it is no `docker service update`."""
+    match action:
+        case actions.Update(service=name) | actions.Docker(parsed=(_, UpdateCommand(service=name))):
+            return name
+    return None
