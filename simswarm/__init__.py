@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from simswarm.files.problems import ScenarioErrors
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.cluster import Cluster, CommandFailed
+    from simswarm.runner.interactive import NotConverged
     from simswarm.runner.results.bundle import BundleError
     from simswarm.runner.results.run import Run
-    from simswarm.runner.runner import NotConverged
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.model import Scenario
     from simswarm.swarm.base.errors import (
@@ -83,7 +83,7 @@ _LAZY_MODULES = {
     "FailedPrecondition": "simswarm.swarm.base.errors",
     "FormationFailed": "simswarm.runner.bootstrap",
     "InvalidSpec": "simswarm.swarm.base.errors",
-    "NotConverged": "simswarm.runner.runner",
+    "NotConverged": "simswarm.runner.interactive",
     "NotFound": "simswarm.swarm.base.errors",
     "PendingTask": "simswarm.swarm.model.strategies",
     "Run": "simswarm.runner.results.run",

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.hunt.planting import plant_scenario_bug
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import resolve_scenario
@@ -21,7 +22,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.files import is_text
 from simswarm.swarm.base.entropy import parse_seed
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.time import Span, parse_duration_argument
+from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.model.strategies import BUILT_IN, Strategy, StrategyFunction
 
 
@@ -76,25 +77,36 @@ def run(
         scenario = scenario.with_strategy(resolve_strategy(strategy))
     end = None if until is None else parse_duration_argument(until)
     if scenario.hunt is None:
-        with plant_scenario_bug(scenario):
-            finished_run = play(
-                scenario,
-                seed=seed,
-                until=end,
-                views=True,
-                planted=scenario.x_mutant,
-                shares_objects=shares_objects,
-            )
-        finished_run._check_recorded_digest()
-    elif end is None:
-        from simswarm.hunt.result import perform
-
-        finished_run = perform(scenario, seed)
+        options = RunOptions(
+            seed=seed,
+            until=end,
+            planted=scenario.x_mutant,
+            keeps_summaries=True,
+            shares_objects=shares_objects,
+        )
+        finished_run = _run_swarm(scenario, options)
     else:
-        raise ScenarioError("a hunt ends by itself: use x-hunt.fault_phase instead of `until`")
+        finished_run = _run_hunt(scenario, seed, end)
     if _is_file(source) and not set and until is None and strategy is None:
         finished_run.command = f"simswarm run {shlex.quote(str(source))} --seed {finished_run.seed}"
     return finished_run
+
+
+def _run_swarm(scenario: Scenario, options: RunOptions) -> Run:
+    """Run a whole swarm. If the scenario is a recording, compare the digest with its `x-digest`."""
+    with plant_scenario_bug(scenario):  # Does nothing unless the scenario has `x-mutant`.
+        finished_run = play(scenario, options)
+    finished_run._check_recorded_digest()
+    return finished_run
+
+
+def _run_hunt(scenario: Scenario, seed: int | None, until: Duration | None) -> Run:
+    """Run a scenario that a hunt for bugs in Raft has saved."""
+    if until is not None:
+        raise ScenarioError("a hunt ends by itself: use x-hunt.fault_phase instead of `until`")
+    from simswarm.hunt.result import perform
+
+    return perform(scenario, seed)
 
 
 def resolve_strategy(strategy: str | StrategyFunction) -> Strategy:

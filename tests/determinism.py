@@ -35,6 +35,7 @@ import msgspec
 
 from simswarm.cli.app import run as simswarm
 from simswarm.runner.fork import fork_scenario
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
@@ -81,7 +82,7 @@ def played(file: str, options: argparse.Namespace) -> str:
     moments = sorted(int(length * share) for share in options.fork_shares)
     for moment in moments:
         scenario = fork_scenario(scenario, moment, [])
-    runner = ScenarioRunner(scenario, seed=options.seed)
+    runner = ScenarioRunner(scenario, RunOptions(seed=options.seed))
     runner.form()
     for moment in moments:
         runner.advance(moment)

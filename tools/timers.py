@@ -22,6 +22,7 @@ from pathlib import Path
 import numpy as np
 
 from simswarm.parallel.executor import create_process_pool
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
@@ -211,7 +212,7 @@ def run_chunk(number: int, seeds: Sequence[int]) -> list[float]:
     for seed in seeds:
         at = timer.moment + timer.spread * (seed * GOLDEN % 1)
         moment = {"events.it.at": f"{round(at * 1e6)}us"}
-        run = play(load_scenario(timer.scenario, moment, runnable=True), seed=seed)
+        run = play(load_scenario(timer.scenario, moment, runnable=True), RunOptions(seed=seed))
         found += timer.read(run._records, round(at * 1e6) / 1e6)
     return found
 

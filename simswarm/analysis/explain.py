@@ -11,7 +11,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from simswarm.report.task_path import TaskPath, TaskPaths
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.seek import replay_until
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
@@ -62,7 +64,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     Raises:
         ScenarioError: The task doesn't exist at that time.
     """
-    runner = ScenarioRunner.replay_until(scenario, at)
+    runner = replay_until(scenario, at)
     trace = runner.world.trace
     paths = TaskPaths(record for record in trace if record.t_ns <= at)
     path = paths.find(name)
@@ -73,7 +75,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     decided = at if placed is None else placed.t_ns - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
-        at_decision = runner if placed is None else ScenarioRunner.replay_until(scenario, decided)
+        at_decision = runner if placed is None else replay_until(scenario, decided)
         decision = _compute_scheduling_decision(at_decision, path.id)
     if placed is None and decision is not None:
         # The repeated decision may find a node that the scheduler has never chosen.
@@ -134,7 +136,7 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[Tra
 
     The run continues until the request has ended and the tables have changed.
     """
-    runner = ScenarioRunner(scenario, digest=False)
+    runner = ScenarioRunner(scenario, RunOptions(digest=False))
     traffic = runner.simulation.traffic
     traffic.traced = number
     runner.form()

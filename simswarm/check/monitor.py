@@ -67,7 +67,12 @@ class Monitor:
     """Simulation observer that creates the invariant checkers and dispatches events to them."""
 
     def __init__(
-        self, clock: Callable[[], Instant], announce: Announce, *, spreads: bool = True
+        self,
+        clock: Callable[[], Instant],
+        announce: Announce,
+        *,
+        spreads: bool = True,
+        on_new_swarm: Callable[[], None] | None = None,
     ) -> None:
         """Create all invariants.
 
@@ -75,11 +80,13 @@ class Monitor:
             clock: Returns the nanoseconds since the swarm became ready.
             announce: Called for every recorded violation.
             spreads: False if the placement strategy isn't `spread`, so that tasks may be uneven.
+            on_new_swarm: Called when `stream` switches to a new swarm; see `CommitTracker`.
         """
         self._announce = announce
         self._added: list[Invariant] = []
-        self.commits = CommitTracker()
-        self.commits.on_second_swarm = self._stop_for_second_swarm
+        self.commits = CommitTracker(
+            on_second_swarm=self._stop_for_second_swarm, on_new_swarm=on_new_swarm
+        )
         self.stream = self.commits.stream
         self.raft = RaftSafety(clock)
         self.durability = DurableBeforeAcknowledged(clock)

@@ -314,7 +314,7 @@ def check_before_run(
 def _read_live_scenario(
     file: str, settings: dict[str, Any], strategy: str | None = None
 ) -> Reading:
-    from simswarm.runner.runner import require_supported_scenario
+    from simswarm.runner.support import require_supported_scenario
     from simswarm.scenario.loading.load import read_scenario, require_valid
     from simswarm.scenario.shipped import find_scenario
 

@@ -121,7 +121,7 @@ def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
 def _print_swarm_state_at(scenario: Any, to: int) -> None:
     from simswarm.hunt.planting import plant_scenario_bug
     from simswarm.runner.results.result import serialize_state
-    from simswarm.runner.runner import ScenarioRunner
+    from simswarm.runner.seek import replay_until
     from simswarm.swarm.model.specs import ReplicatedJob
 
     if scenario.hunt is not None:
@@ -129,7 +129,7 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
             "--to is not supported for a Raft hunt, which has no tasks; use simswarm view"
         )
     with plant_scenario_bug(scenario):
-        runner = ScenarioRunner.replay_until(scenario, to, scenario.x_mutant)
+        runner = replay_until(scenario, to, scenario.x_mutant)
     view = runner.state
     snapshot: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     snapshot |= serialize_state(view)
@@ -182,13 +182,13 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
     until the outcomes are known.
     """
     from simswarm.report.story import Story
-    from simswarm.runner.runner import ScenarioRunner
+    from simswarm.runner.seek import replay_until
     from simswarm.runner.traffic.outages import RECOVERED
 
     scenario, end, records = runner.scenario, runner.end, list(runner.world.trace)
     if scenario.traffic:
         wait = RECOVERED + max(flow.timeout * (flow.retries + 1) for flow in scenario.traffic)
-        later = ScenarioRunner.replay_until(scenario, end + wait, scenario.x_mutant)
+        later = replay_until(scenario, end + wait, scenario.x_mutant)
         records += [
             record
             for record in later.world.trace

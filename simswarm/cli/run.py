@@ -38,7 +38,8 @@ from simswarm.files.userfiles import OptionalOutput, check_outputs, check_writab
 if TYPE_CHECKING:
     from simswarm.hunt.determinism import Difference
     from simswarm.runner.results.run import Run
-    from simswarm.runner.runner import Progress, ScenarioRunner
+    from simswarm.runner.runner import ScenarioRunner
+    from simswarm.runner.stepper import Progress
     from simswarm.scenario.model import Scenario
 
 FILE = Annotated[
@@ -370,6 +371,7 @@ def run_with_progress(
     from simswarm.cli import show
     from simswarm.hunt.planting import plant_scenario_bug
     from simswarm.runner.bootstrap import FormationFailed
+    from simswarm.runner.options import RunOptions
     from simswarm.runner.runner import ScenarioRunner
     from simswarm.swarm.base.errors import ScenarioError, StrategyError, Unsupported
 
@@ -382,11 +384,13 @@ def run_with_progress(
     with show_spinner("creating the machines"):
         runner = ScenarioRunner(
             scenario,
-            seed=seed,
-            until=until,
-            views=True,
-            planted=scenario.x_mutant,
-            shares_objects=not verify,
+            RunOptions(
+                seed=seed,
+                until=until,
+                keeps_summaries=True,
+                planted=scenario.x_mutant,
+                shares_objects=not verify,
+            ),
         )
     is_formed, finished_run = False, None
     try:

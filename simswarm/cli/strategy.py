@@ -49,7 +49,7 @@ def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool =
     """
     from simswarm import api
     from simswarm.files.strategy_file import load_strategy
-    from simswarm.runner.runner import require_strategy_function
+    from simswarm.runner.support import require_strategy_function
     from simswarm.scenario.loading.load import load_locked
     from simswarm.swarm.base.values import replace
     from simswarm.swarm.model.strategies import get_function_name

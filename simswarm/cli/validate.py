@@ -125,7 +125,7 @@ def validate(
     from simswarm.cli.show import print_file_warnings
     from simswarm.live.validate.procedure import UnsuitableRuns
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
-    from simswarm.runner.runner import require_spread, require_supported_scenario
+    from simswarm.runner.support import require_spread, require_supported_scenario
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 

@@ -51,11 +51,17 @@ def parse_endpoint(text: str, default_port: int = SWARM_PORT) -> Endpoint:
 class NodeAddresses:
     """The default and advertised addresses of all machines."""
 
-    def __init__(self, list_machines: Callable[[], Sequence[str]]) -> None:
-        """Create the table. `list_machines` returns the machines' names, oldest first."""
+    def __init__(
+        self, list_machines: Callable[[], Sequence[str]], hostnames: Mapping[str, str]
+    ) -> None:
+        """Create the table.
+
+        Args:
+            list_machines: Returns the machines' names, oldest first.
+            hostnames: Maps each host name that differs from its machine's name to that name.
+        """
         self._list_machines = list_machines
-        self.hostnames: Mapping[str, str] = {}
-        """Maps each host name that differs from its machine's name to that name."""
+        self._hostnames = hostnames
         self._defaults: dict[str, str] = {}
         self._advertised: dict[str, Endpoint] = {}
 
@@ -130,7 +136,7 @@ class NodeAddresses:
 
     def _find_nodes(self, host: str) -> list[str]:
         self._assign_default_addresses()
-        names = {name: name for name in self._defaults} | dict(self.hostnames)
+        names = {name: name for name in self._defaults} | dict(self._hostnames)
         for name, node in names.items():
             if name.lower() == host.lower() and node in self._defaults:
                 return [node]

@@ -22,6 +22,7 @@ import msgspec
 from simswarm.files.strategy_file import load_strategy
 from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.interpreter import python_command
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_locked
@@ -140,7 +141,8 @@ def handle_request(request: JsonObject) -> JsonObject:
     if scenario.hunt is None:
         with plant_scenario_bug(scenario):
             runner = ScenarioRunner(
-                scenario, record_steps=window, planted=scenario.x_mutant, shares_objects=False
+                scenario,
+                RunOptions(record_steps=window, planted=scenario.x_mutant, shares_objects=False),
             )
             run, steps = runner.run(), tuple(as_simulated(runner.world).recorded_steps)
     else:

@@ -19,43 +19,44 @@ Invariants:
     I4. A run in which the network between its machines lost packets is undecided, and so is each
         expectation that failed after the loss began.
 
+`startup.py` and `results.py` adapt the phase before t = 0 and the result.
 Unsupported features are reported by `support.py`. `session.py` starts and stops the swarm.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from types import NoneType
 from typing import TYPE_CHECKING, Literal
 
-from simswarm.check.invariant import Invariant, stop_invariants
+from simswarm.check.invariant import stop_invariants
 from simswarm.check.raft.safety import WAL, TrackedLog, decode_record_headers
 from simswarm.files.strategy_file import read_strategy_file
 from simswarm.live.bind_mounts import list_node_directories
 from simswarm.live.docker_swarm.limits import NOT_OBSERVABLE, restrict_to_observable
-from simswarm.live.docker_swarm.polling import PERIOD
 from simswarm.live.docker_swarm.world import DockerWorld
-from simswarm.live.hosts.plan import describe_version_mismatch
 from simswarm.live.options import LiveOptions
 from simswarm.live.outlooks import Outlooks
+from simswarm.live.results import DockerResultBuilder, LiveResultBuilder
 from simswarm.live.specs import list_services
+from simswarm.live.startup import RealTimeStartup
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.live.support import list_live_remarks
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, build_node_configs
-from simswarm.runner.expectations.checker import ExpectationResult
-from simswarm.runner.results import schema
+from simswarm.runner.options import RunOptions
+from simswarm.runner.result_builder import RunParts
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import Progress, ScenarioRunner
-from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
-from simswarm.runner.verdict.remark import Remark
-from simswarm.scenario.assumptions import Assumption
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.simulation import Simulation
+from simswarm.runner.state.view import ClusterView
+from simswarm.runner.stepper import Progress
 from simswarm.scenario.model import Cluster, Scenario
-from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
@@ -101,9 +102,7 @@ class RealTimeRunner(ScenarioRunner):
         allow_privileges: bool = False,
     ) -> None:
         """Create a runner; `allow_privileges` gives containers privileged access to hosts."""
-        super().__init__(scenario, until=until, world=world)
         self._live = world
-        self.simulation.timeline.lateness = world.lateness
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
         self._options = LiveOptions(world.record.kind, engine, allow_privileges=allow_privileges)
         self.undecided_reason = ""
@@ -112,19 +111,38 @@ class RealTimeRunner(ScenarioRunner):
         self._disturbed_until: Instant = 0
         self._origin_moved: Duration = 0
         self._traffic: LiveTraffic | None = None
-        if world.fleet is not None:
-            from simswarm.live.traffic import LiveTraffic  # needs the extra `live`
-
-            view, entropy = self.state, Entropy(self.seed)
-            inferred, names = self.simulation.inferred, list_flow_names(scenario.traffic)
-            self._traffic = LiveTraffic(world, view, inferred, names, entropy)
-            self.simulation.traffic = self._traffic
+        # Only simulated nodes can share objects.
+        super().__init__(scenario, RunOptions(until=until, shares_objects=False))
         if world.fleet is not None:
             world.fleet.links.zones = {
                 machine.name: machine.zone for machine in scenario.cluster.machines
             }
         Outlooks(world, self.state, self.simulation.inferred).begin()
         world.on_host_fault = self._on_host_fault
+
+    def _create_simulation(self, scenario: Scenario, options: RunOptions) -> Simulation:
+        has_containers = self._live.fleet is not None
+        create_traffic = partial(self._create_traffic, scenario) if has_containers else None
+        return Simulation(self._live, scenario, self.seed, create_traffic=create_traffic)
+
+    def _create_traffic(
+        self, scenario: Scenario, view: ClusterView, inferred: InferenceResult
+    ) -> LiveTraffic:
+        from simswarm.live.traffic import LiveTraffic  # needs the extra `live`
+
+        names = list_flow_names(scenario.traffic)
+        self._traffic = LiveTraffic(self._live, view, inferred, names, Entropy(self.seed))
+        return self._traffic
+
+    def _create_startup(self) -> RealTimeStartup:
+        return RealTimeStartup(
+            self.simulation,
+            self.stacks,
+            self._stepper,
+            world=self._live,
+            traffic=self._traffic,
+            on_origin_moved=self._discard_early_host_faults,
+        )
 
     def form(self, progress: Progress | None = None) -> None:
         """Start the swarm, or attach to a running one, and set t = 0.
@@ -146,6 +164,10 @@ class RealTimeRunner(ScenarioRunner):
                         f"({', '.join(services)}): remove it with {self._live.state.down_command}"
                     )
             super().form(progress)
+        if self.startup.failure and self._last_host_fault:
+            self.undecided_reason = (
+                f"{self.startup.failure}, perhaps because {self._last_host_fault}"
+            )
 
     def _create_bind_mount_sources(self) -> None:
         """Create the sources of bind mounts in the hosts, if privileges are allowed."""
@@ -161,27 +183,12 @@ class RealTimeRunner(ScenarioRunner):
         """Attach to the nodes of a swarm that is already running."""
         raise NotImplementedError
 
-    def _prepare_time_origin(self) -> None:
-        """Sync the disks, because the state at t = 0 stands for a swarm that has long been up."""
-        self._live.sync_disks()
-
-    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
-        return None if self._traffic is None else self._traffic.wait_for_gossip()
-
-    def _wait_until_ready(self, progress: Progress | None) -> None:
-        """Wait until the swarm is ready, and discard the unplanned machine faults recorded so far.
-
-        Faults from before t = 0 must not exempt later failures.
-        """
-        origin, view = self._live.origin, self.state
-        super()._wait_until_ready(progress)
-        if not self.begin_failure:
-            self._origin_moved = self._live.origin - origin
-            self._live.host_faults.move_origin(self._origin_moved)
-            view.host_fault = view.past_host_fault = self._last_host_fault = ""
-            self._disturbed_until = 0
-        elif self._last_host_fault:
-            self.undecided_reason = f"{self.begin_failure}, perhaps because {self._last_host_fault}"
+    def _discard_early_host_faults(self, origin_moved: Duration) -> None:
+        """Discard the unplanned machine faults before t = 0, so that they exempt no failure."""
+        self._origin_moved = origin_moved
+        self._live.host_faults.move_origin(origin_moved)
+        self.state.host_fault = self.state.past_host_fault = self._last_host_fault = ""
+        self._disturbed_until = 0
 
     def run(self, progress: Progress | None = None) -> Run:
         """Form the swarm, and run the scenario until it ends or the swarm becomes unobservable.
@@ -196,7 +203,7 @@ class RealTimeRunner(ScenarioRunner):
         except (Unavailable, KeyboardInterrupt) as error:
             if not self._live.has_time_origin:
                 raise
-            self.end = max(self.end, self._live.t)
+            self._stepper.catch_up()
             self.undecided_reason = error.message if isinstance(error, Unavailable) else INTERRUPTED
         else:
             self.undecided_reason = self.undecided_reason or self._describe_deviation()
@@ -207,6 +214,14 @@ class RealTimeRunner(ScenarioRunner):
             done.result["interrupted"] = True
             raise InterruptedRun(done)
         return done
+
+    def finish(self) -> Run:
+        """Return the finished run. It is undecided if there is an `undecided_reason`."""
+        run = super().finish()
+        if self.undecided_reason:
+            run.result["verdict"] = "undecided"
+            run.result["live"]["undecided"] = self.undecided_reason
+        return run
 
     def _describe_deviation(self) -> str:
         """Describe how an unplanned fault made the run depart from the scenario, or return ""."""
@@ -251,79 +266,6 @@ class RealTimeRunner(ScenarioRunner):
         else:
             self._live.env.call_in(SETTLING_PERIOD, self._end_fault_exemption_if_recovered, None)
 
-    def _review(self, result: ExpectationResult) -> ExpectationResult:
-        """Leave a failure undecided if it came between the start of a gap and its detection."""
-        gap = self._live.first_gap
-        if gap is None or result.verdict != "fail":
-            return result
-        if result.at_ns is not None and result.at_ns < gap.since - self._live.origin:
-            return result
-        message = f"{result.message}, perhaps because {gap.text}"
-        return replace(result, verdict="undecided", message=message)
-
-    def _desynchronise_timers(self) -> None:
-        """Skip adding timer jitter, because real timers never start at exactly the same time."""
-
-    def _list_real_images(self) -> list[str]:
-        return [shorten_image_name(name) for name in self._live.real_images]
-
-    def assumptions(self) -> list[Assumption]:
-        """Return the assumptions about the cluster, and those that stub containers emulate."""
-        real = () if self._live.fleet is None else ("cluster.node.boot",)
-        assumed = [assumption for assumption in self.scenario.assumed if assumption.key not in real]
-        found = [
-            Assumption(assumption.key, assumption.value, assumption.reason)
-            for assumption in assumed
-        ]
-        if replaced := self._live.stub_images:
-            names = find_image_entries(replaced, self.scenario)
-            acted = [format_image_key(name, key) for name in names for key in ("listen", "sigterm")]
-            found += [
-                assumption
-                for assumption in super().assumptions()
-                if assumption.path[0] in ("applications", "traffic") or assumption.key in acted
-            ]
-        return found
-
-    def _build_result(self, remarks: Sequence[Remark]) -> schema.Result:
-        result = super()._build_result(remarks)
-        record = self._live.record
-        result["live"] = {
-            "swarm": record.label,
-            "engine": record.engine,
-            "kind": record.kind,
-            "stub_images": self._live.stub_images,
-            "images": {
-                name: {"id": image.id, "source": image.machine.name}
-                for name, image in self._live.real_images.items()
-            },
-            "engine_version": record.engine_version or None,
-        }
-        if (fleet := self._live.fleet) is not None:
-            plan = fleet.plan
-            result["live"]["machines"] = {
-                machine.name: list(plan.list_hosts_on(machine)) for machine in plan.machines
-            }
-            result["live"]["clock_precision_seconds"] = fleet.clock_precision / SECOND
-        if self.undecided_reason:
-            result["verdict"] = "undecided"
-            result["live"]["undecided"] = self.undecided_reason
-        return result
-
-    def list_remarks(self) -> list[Remark]:
-        """Return the remarks on the run, with notes on how the live swarm differs from it."""
-        remarks = super().list_remarks()
-        if self._live.record.kind == "docker":  # Its gossip is its own.
-            remarks = [remark for remark in remarks if remark.code != "gossip-version"]
-        running = self._live.record.engine_version
-        if running and (note := describe_version_mismatch(self.scenario.cluster.engine, running)):
-            remarks.append(Remark("engine-version", "note", note))
-        remarks += list_live_remarks(self.scenario, self._options, self._live.stub_images)
-        faults = [f"host fault: {text}" for text in self._live.host_faults.lines()]
-        for message in (*self._live.fault_warnings, *faults):
-            remarks.append(Remark("live-fault", "note", message))
-        return remarks
-
 
 class LiveRunner(RealTimeRunner):
     """Runs a scenario on a live swarm of simswarm's nodes."""
@@ -350,15 +292,8 @@ class LiveRunner(RealTimeRunner):
         for invariant in self.simulation.monitor.timed:
             invariant.stopped = "not checked live"
 
-    @property
-    def invariants(self) -> Sequence[Invariant]:
-        """The invariants that can be checked in a live swarm."""
-        monitor = self.simulation.monitor
-        return tuple(
-            invariant
-            for invariant in monitor.invariants
-            if invariant not in monitor.simulation_only_invariants
-        )
+    def _create_result_builder(self, parts: RunParts) -> LiveResultBuilder:
+        return LiveResultBuilder(parts, self._live, self._options)
 
     def _attach_to_running_swarm(self) -> None:
         live = self._live
@@ -402,18 +337,6 @@ class LiveRunner(RealTimeRunner):
         except Exception as error:  # as in `check/monitor.py`: continue the run, and report it
             stop_invariants(raft.invariants, error)
 
-    def list_remarks(self) -> list[Remark]:
-        """Return the remarks on the run, with a note on the invariants that it can't check."""
-        count = len(self.simulation.monitor.simulation_only_invariants)
-        message = f"{count} invariants are not checked in live runs; -v lists them"
-        return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
-
-    def _build_result(self, remarks: Sequence[Remark]) -> schema.Result:
-        result = super()._build_result(remarks)
-        unchecked = self.simulation.monitor.simulation_only_invariants
-        result["live"]["unchecked_invariants"] = [invariant.name for invariant in unchecked]
-        return result
-
 
 class DockerRunner(RealTimeRunner):
     """Runs a scenario on Docker's own swarm."""
@@ -436,22 +359,12 @@ class DockerRunner(RealTimeRunner):
         for invariant in simulation.monitor.invariants:
             invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
 
-    @property
-    def invariants(self) -> Sequence[Invariant]:
-        """The invariants to check: none, because polling can miss committed changes."""
-        return ()
+    def _create_result_builder(self, parts: RunParts) -> DockerResultBuilder:
+        return DockerResultBuilder(parts, self._live, self._options)
 
     def _attach_to_running_swarm(self) -> None:
         if down := self._live.attach():
             raise _build_stopped_error(self._live.state, down[0])
-
-    def list_remarks(self) -> list[Remark]:
-        """Return the remarks on the run, with a note on what polling can miss."""
-        message = (
-            f"Docker's swarm was polled every {PERIOD // MILLISECOND} ms: a state that lasted "
-            f"less may be missing, and no invariant was checked"
-        )
-        return [*super().list_remarks(), Remark("unchecked-invariants", "note", message)]
 
 
 def create_live_runner(

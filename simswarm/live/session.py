@@ -29,7 +29,7 @@ from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.watchdog import start_watchdog
 from simswarm.runner.bootstrap import build_joining_config, build_node_configs
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import Progress
+from simswarm.runner.stepper import Progress
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import FailedPrecondition

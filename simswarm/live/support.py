@@ -36,7 +36,7 @@ from simswarm.live.masking import build_masker
 from simswarm.live.options import LiveOptions
 from simswarm.live.specs import list_services, list_stacks
 from simswarm.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
-from simswarm.runner.simulation import depends_on_gossip
+from simswarm.runner.implied_settings import depends_on_gossip
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import collect_names

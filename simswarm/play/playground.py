@@ -11,7 +11,9 @@ from typing import Any, NamedTuple, Self
 
 from simswarm.play.raft_history import RaftHistory
 from simswarm.play.shell import MemoryFiles
-from simswarm.runner.runner import ScenarioRunner, require_end_within_limit
+from simswarm.runner.options import RunOptions
+from simswarm.runner.run_length import require_end_within_limit
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.model import Event, Scenario
 from simswarm.serve.daemons import ApiState, Engines
@@ -89,7 +91,7 @@ def load_start_scenario(
         raise ScenarioError(f"the playground runs at most {MAX_NODES} nodes, found {count:,}")
     end = scenario.until
     if end is None:
-        runner = ScenarioRunner(scenario, digest=False)
+        runner = ScenarioRunner(scenario, RunOptions(digest=False))
         runner.form()
         runner.play_to_end()
         end = runner.end

@@ -1,9 +1,18 @@
 """Executes a run, driven by a scenario file, Python or a docker client, and computes its verdict.
 
-    scenario ──> runner (how long) ──> simulation ──┬─> events, traffic ──> the world
-                                                    └─> state ──> expectations ──> verdict, results
+    runner ──┬── form:   startup ──> bootstrap, copied_swarm, initial_stacks
+             ├── play:   stepper, run_length
+             └── finish: result_builder ──> verdict
 
-`bootstrap` and `copied_swarm` form the swarm before t = 0. `cluster` and `environment` control it
-from Python. `state` is what events and expectations see, and `faults` draws random faults.
-`verdict` finds the remarks that qualify a verdict, and `fork` repeats a run with more events.
+    simulation ──┬─> events, traffic ──> the world
+                 └─> state ──> expectations
+
+The runner leads one `simulation` through the three phases. Before them, `support` refuses what
+can't be run, `faults` draws the random faults, and `implied_settings` completes the scenario.
+`options` holds the caller's choices. `state` is what events and expectations see, and `verdict`
+finds the remarks that qualify a verdict.
+
+The other modules build on the runner. `interactive` injects events into a running swarm, and
+`cluster` and `environment` offer that to Python programs. `measuring` extends a run, `seek` repeats
+it up to a time, and `fork` repeats it with more events.
 """

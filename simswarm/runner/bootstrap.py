@@ -9,7 +9,7 @@ already in a swarm are left alone. With `formed: false` the machines only boot, 
 events create the swarm.
 
 Source: `docker swarm init` and `docker swarm join`, as any operator types them.
-Joining is implemented in `swarm/node/`. The initial stacks are deployed by `runner.py`.
+Joining is implemented in `swarm/node/`. `startup.py` continues from here to t = 0.
 """
 
 from __future__ import annotations

@@ -38,6 +38,8 @@ from simswarm.report.viewer.tables import render_swarm_table
 from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.events.client import StreamingCommand
 from simswarm.runner.events.handlers.processes import find_container
+from simswarm.runner.interactive import InteractiveRunner, NotConverged
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     serialize_invariant,
@@ -47,7 +49,8 @@ from simswarm.runner.results.result import (
     serialize_state,
 )
 from simswarm.runner.results.run import Run, Trace, warn_of_private_files
-from simswarm.runner.runner import NotConverged, ScenarioRunner, play, require_end_within_limit
+from simswarm.runner.run_length import require_end_within_limit
+from simswarm.runner.runner import play
 from simswarm.runner.state.targets import Resolver, find_named_nodes, find_selectors
 from simswarm.runner.verdict.premises import format_event_name
 from simswarm.scenario.grammar.targets import WORDS
@@ -232,12 +235,13 @@ class Cluster:
         """Form the swarm, and stop at time 0."""
         self.seed = seed
         """The seed of all random choices."""
-        self._runner = ScenarioRunner(
-            scenario, seed=seed, views=True, shares_objects=self._shares_objects
+        self._runner = InteractiveRunner(
+            scenario,
+            RunOptions(seed=seed, keeps_summaries=True, shares_objects=self._shares_objects),
         )
         self._runner.form()
-        if self._runner.begin_failure:
-            raise NotConverged(self._runner.begin_failure)
+        if self._runner.startup.failure:
+            raise NotConverged(self._runner.startup.failure)
         self._stack_path = stack_path
         self._log = self._runner.state.event_log
         self._first_action = len(self._runner.scenario.events)
@@ -725,7 +729,9 @@ class Cluster:
             The finished run, and a boolean that is True if its digest equals this swarm's digest.
         """
         scenario = load_scenario(text).with_strategy(self._runner.scenario.cluster.strategy)
-        replayed = play(scenario, views=True, shares_objects=self._shares_objects)
+        replayed = play(
+            scenario, RunOptions(keeps_summaries=True, shares_objects=self._shares_objects)
+        )
         return replayed, replayed.digest == self.digest
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
@@ -745,9 +751,11 @@ class Cluster:
         scenario = self._runner.scenario
         result = {
             "simulated_seconds": self._runner.end / 1e9,
-            "model": serialize_model_notes(scenario, self._runner.assumptions()),
+            "model": serialize_model_notes(scenario, self._runner.results.list_assumptions()),
             "verdict": "fail" if self.violations else None,
-            "invariants": [serialize_invariant(invariant) for invariant in self._runner.invariants],
+            "invariants": [
+                serialize_invariant(invariant) for invariant in self._runner.simulation.invariants
+            ],
         }
         moment = self._runner.end if at is None else parse_duration_argument(at)
         page = build_swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
@@ -819,7 +827,7 @@ class Cluster:
         """The invariant violations so far, as pairs of the invariant's name and the violation."""
         return [
             (invariant.name, violation)
-            for invariant in self._runner.invariants
+            for invariant in self._runner.simulation.invariants
             for violation in invariant.violations
         ]
 

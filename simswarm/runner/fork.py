@@ -13,7 +13,7 @@ from typing import Any
 
 from simswarm.files.yamltext import Document
 from simswarm.runner.faults import expand
-from simswarm.runner.runner import require_supported_scenario
+from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
 from simswarm.scenario.loading.write import format_locked_scenario

@@ -12,13 +12,13 @@ Invariants:
     I1. Observers change nothing: only the timeline's actions and clients' calls touch the world.
     I2. Checkers and conditions see the cluster between steps, never within one.
 
-The length of the run is determined in `runner.py`.
+A simulation only reacts to its world: `runner.py` advances the time, and ends the run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
 from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
@@ -27,31 +27,28 @@ from simswarm.check.swarm.commit_tracker import CommitTracker
 from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.events.client import Clients, Exchange
 from simswarm.runner.events.event_executor import EventExecutor
+from simswarm.runner.events.patching import PatchRunner
 from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
-from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.implied_settings import depends_on_time
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.readiness import describe_stale_tables
+from simswarm.runner.state.stuck_updates import StuckUpdates
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waits import find_awaited_lost_tasks
 from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.runner.traffic.single_requests import SingleRequests
-from simswarm.scenario.grammar.cel import Condition
-from simswarm.scenario.grammar.variables import NODE, RESOLVES
 from simswarm.scenario.model import Event, Scenario
-from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.model.traffic import list_flow_names
-from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.inference import InferenceResult, infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.world import World
 
@@ -82,11 +79,12 @@ class Observer(Protocol):
         """Handle the response to a request that a docker command sent."""
 
 
+TrafficFactory: TypeAlias = Callable[[ClusterView, InferenceResult], TrafficRunner]
+"""A function that creates the sender of a run's requests."""
+
+
 class Simulation:
     """Drives a scenario's events, traffic and checks on a simulated or real cluster."""
-
-    optional_events: Container[int] = ()
-    """The indexes of the injected events that count as if they had `may_fail`."""
 
     def __init__(
         self,
@@ -96,75 +94,111 @@ class Simulation:
         *,
         checks_invariants: bool = True,
         observers: Sequence[Callable[[Simulation], Observer]] = (),
+        create_traffic: TrafficFactory | None = None,
     ) -> None:
-        """Attach to a cluster environment (`world`) whose nodes have not booted yet.
+        """Attach to a world whose nodes have not booted yet.
 
-        Each function in `observers` creates an additional observer of this simulation.
+        Args:
+            world: The simulated or live world.
+            scenario: The scenario, with its random faults already drawn as events.
+            seed: The seed of all random choices.
+            checks_invariants: False to run without a `monitor`.
+            observers: Functions that each create an additional observer of this simulation.
+            create_traffic: Creates the sender of real requests; by default, they are simulated.
         """
-        self._world = world
+        self.world = world
+        self.scenario = scenario
+        """The scenario of the run. An interactive run appends its injected events at its end."""
+        self.seed = seed
         self.inferred = infer_applications(scenario)
         """The scenario's applications and flows, completed by inference."""
-        self._up_at: Instant | None = None
-        """The world's time at which the swarm was up."""
-        self._has_begun = False
-        self._is_scheduled = False
-        self._uses_time = depends_on_time(scenario)
-        self._next_wakeup: Instant | None = None
-        self._injections = 0
-        self._lost_tasks: set[str] = set()
-        """The ids of the tasks that have an `update.stuck` record."""
-        self._image_steps = ImageSteps()
-        self._monitor = self._create_monitor(scenario) if checks_invariants else None
-        commits = self._monitor.commits if self._monitor else CommitTracker()
-        self._observer = self._monitor or commits
-        self._is_followed = commits.stream.is_tracking
-        view = self.view = ClusterView(world, scenario.cluster.manager_names, self._monitor)
-        view.versions = get_client_and_engine_versions(scenario.cluster)
-        view.addresses.hostnames = scenario.cluster.nodes_by_hostname
-        if scenario.begin is None:
-            view.starting_services = [service.name for service in scenario.services]
-        view.data.scenario = scenario
-        view.applications = self.inferred.applications
-        view.flows = dict(zip(list_flow_names(scenario.traffic), self.inferred.flows, strict=True))
-        commits.stream.add_committed_listener(self.on_committed)
-        commits.on_new_swarm = self._clear_committed_swarm_state
+        world.images.one_shot.update(scenario.initial_one_shot_services)
         entropy = Entropy(seed).fork("scenario")
-        self.copy = CopiedSwarm(world, view, scenario)
-        self.clients = Clients(world, view, self.copy.adapt)
-        names = list_flow_names(scenario.traffic)
-        self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
-        requests = SingleRequests(world, view, self.traffic)
-        self.actions = EventExecutor(
-            world, view, self.clients, requests, self._image_steps, scenario, entropy
-        )
-        self.actions.patches.describe_stale_routes = self.describe_stale_routes
+
+        # The state of the cluster
+        self._monitor = self._create_monitor() if checks_invariants else None
+        self._commits = self._monitor.commits if self._monitor else self._create_commit_tracker()
+        self._node_observer = self._monitor or self._commits
+        self.view = view = ClusterView(world, scenario, self.inferred, self._monitor)
+        self._image_steps = ImageSteps()
+        self._stuck_updates = StuckUpdates(world, view)
+
+        # What acts on the cluster
+        self.copied_swarm = CopiedSwarm(world, view, scenario)
+        self.clients = Clients(world, view, self.copied_swarm.adapt)
+        if create_traffic is None:
+            flow_names = list_flow_names(scenario.traffic)
+            self.traffic = TrafficRunner(world, view, self.inferred, flow_names, entropy)
+        else:
+            self.traffic = create_traffic(view, self.inferred)
+        self.actions = self._create_event_executor(entropy)
         self.timeline = Timeline(
             scenario.events,
             view.event_times,
             self.actions,
             entropy.fork("timeline"),
-            None if scenario.nemesis is None else scenario.nemesis.between,
+            lateness=world.lateness,
+            window=None if scenario.nemesis is None else scenario.nemesis.between,
         )
-        self.actions.patches.on_end = self.timeline.on_patch_end
-        resolver = Resolver(view, entropy.fork("expect"))
-        checkers = build_checkers(scenario.expect, view, resolver)
+        self._optional_events: Container[int] = ()
+        """The indexes of the injected events that count as if they had `may_fail`."""
+
+        # What evaluates the cluster
+        checkers = build_checkers(scenario.expect, view, Resolver(view, entropy.fork("expect")))
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, scenario.events)
         self.convergence = StabilityTracker(view, None)
+
+        # When it is evaluated
+        self._up_at: Instant | None = None
+        """The world's time at which the swarm was up."""
+        self._has_begun = False
+        self._is_evaluation_scheduled = False
+        self._polls_conditions = depends_on_time(scenario)
+        self._next_wakeup: Instant | None = None
+        self._injections = 0
+        """The number of calls of `inject`, each of which cancels the earlier wake-ups."""
+
+        # The world's callbacks for each step of a node bypass this class, to save a call.
+        self.on_boot = self._node_observer.on_boot
+        self.on_step = self._node_observer.on_step
+        self.on_crash = self._node_observer.on_crash
         self._observers = [create(self) for create in observers]
-        # only this observer needs to see steps, so that one call for each is enough
-        self.on_boot, self.on_step = self._observer.on_boot, self._observer.on_step
-        self.on_crash = self._observer.on_crash
-        world.add_observer(self)
-        if scenario.cluster.gossip and checks_invariants:
+        self._subscribe()
+
+    def _create_monitor(self) -> Monitor:
+        return Monitor(
+            self.uptime,
+            self._on_violation,
+            spreads=self.scenario.cluster.strategy.is_spread,
+            on_new_swarm=self._clear_committed_swarm_state,
+        )
+
+    def _create_commit_tracker(self) -> CommitTracker:
+        """Create the source of committed log entries for a run without a monitor."""
+        return CommitTracker(on_new_swarm=self._clear_committed_swarm_state)
+
+    def _create_event_executor(self, entropy: Entropy) -> EventExecutor:
+        world = self.world
+        view = self.view
+        requests = SingleRequests(world, view, self.traffic)
+        patches = PatchRunner(
+            world, view, self.clients, self.describe_stale_routes, self._on_patch_end
+        )
+        return EventExecutor(
+            world, view, self.clients, requests, patches, self._image_steps, self.scenario, entropy
+        )
+
+    def _subscribe(self) -> None:
+        """Subscribe this simulation and its additional observers to what happens in the world."""
+        self._commits.stream.add_committed_listener(self.on_committed)
+        self.world.add_observer(self)
+        if self.scenario.cluster.gossip and self._monitor is not None:
             gossip = GossipMonitor(self.uptime, self._world_time, self._on_violation)
-            self.monitor.add_invariants(gossip.invariants)
-            world.add_observer(gossip)
+            self._monitor.add_invariants(gossip.invariants)
+            self.world.add_observer(gossip)
         for observer in self._observers:
             self.monitor.add_invariants(observer.invariants)
             self.clients.response_listeners.append(observer.on_response)
-
-    def _create_monitor(self, scenario: Scenario) -> Monitor:
-        return Monitor(self.uptime, self._on_violation, spreads=scenario.cluster.strategy.is_spread)
 
     @property
     def monitor(self) -> Monitor:
@@ -177,18 +211,20 @@ class Simulation:
         """The invariants that this run checks."""
         return self._monitor.invariants if self._monitor else ()
 
+    # ── called by the runner ─────────────────────────────────────────────────────────────────
+
     def on_swarm_up(self) -> None:
         """Start the clocks, when the swarm is up and t = 0 has been marked."""
-        self._up_at = self._world.origin
+        self._up_at = self.world.origin
         leader = self.view.truth.leader
-        self._world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
+        self.world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
 
     def move_origin(self, delay: Duration) -> None:
         """Shift t = 0 later by `delay`, so that past events get negative times.
 
         This must be called before `begin`.
         """
-        self._world.move_origin(delay)
+        self.world.move_origin(delay)
         self.view.committed.move_origin(delay)
         self.view.truth.move_origin(delay)
         self.view.health_checks.move_origin(delay)
@@ -218,6 +254,10 @@ class Simulation:
         self._next_wakeup = None
         self._evaluate_expectations()
 
+    def tolerate_failures(self, events: Container[int]) -> None:
+        """Treat the injected events with these indexes as if they had `may_fail`."""
+        self._optional_events = events
+
     def find_failed_events(self, end: Instant | None = None) -> list[FailedEvent]:
         """Return the events that have not taken effect so far, intended or not, in file order.
 
@@ -225,7 +265,7 @@ class Simulation:
         """
         failures = [*self.view.event_log.find_failures(end), *self.timeline.find_unfired_events()]
         for index, failure in enumerate(failures):
-            if failure.number in self.optional_events:
+            if failure.number in self._optional_events:
                 optional = failure.event.model_copy(update={"may_fail": True})
                 failures[index] = failure._replace(event=optional)
         return sorted(failures, key=lambda failure: failure.number)
@@ -235,18 +275,20 @@ class Simulation:
         # Comparing the tables of all nodes is costly, so it waits until the proxies are ready.
         return self.traffic.unsettled_reason() or describe_stale_tables(self.view)
 
+    # ── clocks ───────────────────────────────────────────────────────────────────────────────
+
     def _world_time(self) -> Instant:
-        return self._world.now
+        return self.world.now
 
     def uptime(self) -> Instant:
         """Nanoseconds since the swarm formed, or 0 before that; unaffected by `move_origin`."""
-        return 0 if self._up_at is None else self._world.env.now - self._up_at
+        return 0 if self._up_at is None else self.world.env.now - self._up_at
 
     def _clock(self) -> Instant:
         """Nanoseconds since t = 0; 0 before the swarm is up."""
-        return 0 if self._up_at is None else self._world.t
+        return 0 if self._up_at is None else self.world.t
 
-    # ── callbacks of the world ───────────────────────────────────────────────────────────────
+    # ── callbacks of the world and the parts ─────────────────────────────────────────────────
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Apply a committed Raft log entry to the tracked cluster state."""
@@ -254,29 +296,11 @@ class Simulation:
         self.view.data.on_committed()
         for observer in self._observers:
             observer.on_committed(changes)
-        for service in self.view.committed.services.values():
-            if service.updating:
-                self._record_stuck_update(service)
+        self._stuck_updates.on_committed()
         self._schedule_evaluation()
 
-    def _record_stuck_update(self, service: ServiceFacts) -> None:
-        """Write a trace record when an update begins to wait for a task that will never run."""
-        lost = find_awaited_lost_tasks(self.view, service)
-        if not lost or any(task.id in self._lost_tasks for task in lost):
-            return
-        task = lost[0]
-        self._lost_tasks.add(task.id)
-        self._world.observe(
-            "",
-            "update.stuck",
-            task=task.id,
-            service=service.name,
-            slot=task.slot or None,
-            assigned=self.view.committed.node_names.get(task.node_id),
-            state=STATE_NAMES[task.status.state],
-        )
-
     def _clear_committed_swarm_state(self) -> None:
+        """Forget the old swarm's objects, because its managers have left and formed a new swarm."""
         committed = self.view.committed
         gone: list[Change] = [Deleted(facts.service) for facts in committed.services.values()]
         gone += [Deleted(facts.node) for facts in committed.nodes.values()]
@@ -285,11 +309,11 @@ class Simulation:
 
     def on_record(self, record: TraceRecord) -> None:
         """Pass a trace record to the invariant monitor, and update the tracked cluster state."""
-        self._observer.on_record(record)
+        self._node_observer.on_record(record)
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
-        self.view.split_brain.on_record(record, truth, self._is_followed)
+        self.view.split_brain.on_record(record, truth, self._commits.stream.is_tracking)
         self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
@@ -301,24 +325,29 @@ class Simulation:
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
 
+    def _on_patch_end(self, event: Event, now: Instant) -> None:
+        self.timeline.on_patch_end(event, now)
+
     def _on_violation(self, invariant: Invariant, violation: Violation) -> None:
-        name, message = invariant.name, violation.message
-        self._world.observe("", "invariant", name=name, verdict="fail", message=message)
+        self.world.observe(
+            "", "invariant", name=invariant.name, verdict="fail", message=violation.message
+        )
 
     def _on_verdict(self, outcome: ExpectationResult) -> None:
-        name, verdict, message = outcome.name, outcome.verdict, outcome.message
-        self._world.observe("", "expect", name=name, verdict=verdict, message=message)
+        self.world.observe(
+            "", "expect", name=outcome.name, verdict=outcome.verdict, message=outcome.message
+        )
 
     # ── evaluation ───────────────────────────────────────────────────────────────────────────
 
     def _schedule_evaluation(self) -> None:
         """Schedule an evaluation of the expectations, after all other events that are due now."""
-        if not self._is_scheduled and self._has_begun:
-            self._is_scheduled = True
-            self._world.env.call_in(0, self._on_evaluation_timer, None)
+        if not self._is_evaluation_scheduled and self._has_begun:
+            self._is_evaluation_scheduled = True
+            self.world.env.call_in(0, self._on_evaluation_timer, None)
 
     def _on_evaluation_timer(self, _: None) -> None:
-        self._is_scheduled = False
+        self._is_evaluation_scheduled = False
         self._evaluate_expectations()
 
     def _evaluate_expectations(self) -> None:
@@ -331,8 +360,9 @@ class Simulation:
     def _schedule_wakeup(self) -> None:
         """Schedule a wake-up for the next event or deadline, unless an earlier one exists."""
         now = self._clock()
-        due, requested = self.timeline.next_due, self.expectations.get_next_wakeup(now)
-        if self._uses_time:
+        due = self.timeline.next_due
+        requested = self.expectations.get_next_wakeup(now)
+        if self._polls_conditions:
             next_period = (now // CONDITION_PERIOD + 1) * CONDITION_PERIOD
             requested = next_period if requested is None else min(requested, next_period)
         known = [instant for instant in (due, requested) if instant is not None]
@@ -341,39 +371,12 @@ class Simulation:
         at = max(now, min(known))
         if self._next_wakeup is None or at < self._next_wakeup:
             self._next_wakeup = at
-            self._world.env.call_at(
-                self._world.origin + at, self._on_wakeup, (at, self._injections)
-            )
+            self.world.env.call_at(self.world.origin + at, self._on_wakeup, (at, self._injections))
 
     def _on_wakeup(self, wakeup: tuple[Instant, int]) -> None:
         if wakeup != (self._next_wakeup, self._injections):
-            return  # replaced by an earlier wake-up
+            return  # An earlier wake-up or an injection has replaced this one.
         self._next_wakeup = None
         self.view.now = self._clock()
         self.timeline.run_due(self.view.now)
         self._evaluate_expectations()
-
-
-def depends_on_time(scenario: Scenario) -> bool:
-    """Return True if any condition in a scenario refers to the current time or to traffic."""
-    paths = [path for condition in _list_conditions(scenario) for path in condition.paths]
-    return any(path.parts[0] in ("time", "flows") for path in paths)
-
-
-def depends_on_gossip(scenario: Scenario) -> bool:
-    """Return True if any condition of a scenario depends on gossip."""
-    variables = {RESOLVES, *(name for name in NODE if name.startswith("gossip_"))}
-    # Search the tokens, because the path of `nodes[n].gossip_members` ends at `nodes`.
-    return any(
-        token.text.strip("'\"") in variables
-        for condition in _list_conditions(scenario)
-        if any(path.parts[0] == "nodes" for path in condition.paths)
-        for token in condition.tokens
-    )
-
-
-def _list_conditions(scenario: Scenario) -> list[Condition]:
-    """Return the conditions of all expectations and events."""
-    conditions = [getattr(expectation.check, "condition", None) for expectation in scenario.expect]
-    conditions += [event.when for event in scenario.events]
-    return [condition for condition in conditions if condition is not None]

@@ -22,8 +22,9 @@ from typing import Any, TypeVar
 
 from simswarm.docker.addresses import Endpoint
 from simswarm.docker.client import Done
-from simswarm.runner.runner import ScenarioRunner, require_supported_scenario
+from simswarm.runner.interactive import InteractiveRunner
 from simswarm.runner.state.variables import build_variables
+from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.loading.load import load_interactive_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.shipped import find_scenario
@@ -117,13 +118,13 @@ class Session:
         Raises:
             FailedPrecondition: The scenario has `begin: converged`, but the swarm doesn't converge.
         """
-        self.runner = ScenarioRunner(scenario)
+        self.runner = InteractiveRunner(scenario)
         self.world = as_simulated(self.runner.world)
         if observe is not None:
             observe(self.world)
         self.runner.form()
-        if self.runner.begin_failure:
-            raise FailedPrecondition(f"begin: {self.runner.begin_failure}")
+        if self.runner.startup.failure:
+            raise FailedPrecondition(f"begin: {self.runner.startup.failure}")
         self.runner.advance(0)
         self.speed = speed
         self.addresses = self.runner.state.addresses
@@ -331,7 +332,7 @@ class Session:
         at: Instant | None = None,
         on_response: Callable[[Any], None] | None = None,
     ) -> None:
-        """Inject a scenario event, immediately or at the time `at`; see `ScenarioRunner.inject`."""
+        """Inject a scenario event, now or at the time `at`; see `InteractiveRunner.inject`."""
         self._resume_clock()
         self.runner.inject(self._mask_secrets(event), at, on_response)
         self._on_time_passed()

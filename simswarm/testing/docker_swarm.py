@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from simswarm.files.problems import attribute_errors_to_call
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
 from simswarm.runner.verdict.premises import MAY_FAIL_HINT
@@ -329,7 +330,7 @@ class DockerSwarm:
         ]
         if not self._bugs:
             problems += self._find_scenario_failures()
-        problems += self._session.runner.describe_refused_stacks()
+        problems += self._session.runner.stacks.describe_refusals()
         self._server.count_refusals()
         faults = (
             active.fault
@@ -345,7 +346,7 @@ class DockerSwarm:
     def _find_scenario_failures(self) -> Iterator[str]:
         """Yield a message for each failed expectation and each event that had no effect."""
         runner = self._session.runner
-        unmet = runner.find_unmet_premises()
+        unmet = runner.results.find_unmet_premises()
         if runner.scenario.expect:
             run = self._replay_session()
             # A test may end right after it has injected a fault, and check the effect itself.
@@ -373,7 +374,7 @@ class DockerSwarm:
         """Replay the session in a separate run, to evaluate expectations without ending it."""
         scenario = self._session.recorder.build_scenario(self._session.now)
         if self._replay is None or self._replay[0] != scenario:
-            self._replay = scenario, play(scenario, digest=False, shares_objects=False)
+            self._replay = scenario, play(scenario, RunOptions(digest=False, shares_objects=False))
         return self._replay[1]
 
 

@@ -35,7 +35,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from simswarm.files.problems import attribute_errors_to_call
-from simswarm.runner.runner import NotConverged
+from simswarm.runner.interactive import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.model.objects import TaskState

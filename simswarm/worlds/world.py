@@ -109,6 +109,10 @@ class World(ABC):
         """The time elapsed since the start of the scenario (t = 0), in nanoseconds."""
         return self.env.now - self.origin
 
+    def lateness(self) -> Duration:
+        """Return how much later than `now` an action really happens; 0 in a simulation."""
+        return 0
+
     def mark_origin(self) -> None:
         """Define the current time as t = 0, the moment at which the swarm is up."""
         self._recorder.mark_origin()

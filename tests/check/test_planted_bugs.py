@@ -216,7 +216,7 @@ def test_the_same_runs_without_a_bug_are_clean():
     split_brain(swarm)
     two_minorities(swarm)
     assert swarm.violations == []
-    assert all(invariant.checked for invariant in swarm._runner.invariants[:7])
+    assert all(invariant.checked for invariant in swarm._runner.simulation.invariants[:7])
 
 
 SECRET_STACK = {

@@ -11,7 +11,7 @@ import pytest
 
 from simswarm.live.hosts.network import Gap, NetworkWatch
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
-from simswarm.live.runner import RealTimeRunner
+from simswarm.live.results import RealTimeResultBuilder
 from simswarm.live.supervisor.following import TraceFollower
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -132,6 +132,6 @@ def test_a_paused_connection_is_not_blamed_on_a_node() -> None:
 
 @pytest.mark.parametrize(("at", "verdict"), [(4, "fail"), (5, "undecided"), (None, "undecided")])
 def test_a_failure_is_undecided_from_the_start_of_a_gap(at: int | None, verdict: str) -> None:
-    runner = SimpleNamespace(_live=SimpleNamespace(first_gap=Gap(105, A_TO_B), origin=100))
+    builder = SimpleNamespace(_live=SimpleNamespace(first_gap=Gap(105, A_TO_B), origin=100))
     failed = ExpectationResult("up", "always", "fail", at, None, None, "false", 1)
-    assert RealTimeRunner._review(cast("Any", runner), failed).verdict == verdict
+    assert RealTimeResultBuilder._review(cast("Any", builder), failed).verdict == verdict

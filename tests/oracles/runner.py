@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
 from simswarm.hunt.planting import plant_scenario_bug
+from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.options import RunOptions
+from simswarm.runner.result_builder import ResultBuilder, RunParts
 from simswarm.runner.results import schema
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.simulation import Simulation
+from simswarm.runner.stepper import Progress
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
@@ -34,29 +39,55 @@ class CheckedResult(schema.Result):
     outcome: dict[str, Any]
 
 
+class CheckedResultBuilder(ResultBuilder):
+    """Adds the findings of the outcome checks to a run's result."""
+
+    def __init__(self, parts: RunParts, checks: OutcomeChecks) -> None:
+        super().__init__(parts)
+        self._checks = checks
+
+    def _decide_expectations(self) -> list[ExpectationResult]:
+        results = super()._decide_expectations()
+        return results + self._checks.build_undecided_results(self._stepper.end)
+
+    def _build_result(
+        self, expectations: Sequence[ExpectationResult], remarks: Sequence[Remark]
+    ) -> CheckedResult:
+        began = self._checks.settling_began
+        outcome = {
+            "settling_began": None if began is None else began / SECOND,
+            "not_evaluated": self._checks.unsettled or None,
+            "quirks": self._checks.exemptions,
+        }
+        result = super()._build_result(expectations, remarks)
+        return cast("CheckedResult", {**result, "outcome": outcome})
+
+
 class CheckedRunner(ScenarioRunner):
     """A runner that also applies the outcome checks, and adds the key `outcome` to the result."""
 
     def __init__(
-        self, scenario: Scenario, *, commands_are_valid: bool = False, **options: Any
+        self, scenario: Scenario, options: RunOptions, *, commands_are_valid: bool = False
     ) -> None:
         """Prepare a run.
 
         Args:
             scenario: The scenario to run.
+            options: The options of the run, without observers.
             commands_are_valid: Report a violation if a manager refuses a command as malformed.
-            **options: The options of `ScenarioRunner`.
         """
         self._commands_are_valid = commands_are_valid
-        super().__init__(enable_gossip(scenario), observers=[self._create_checks], **options)
+        super().__init__(
+            enable_gossip(scenario), replace(options, observers=(self._create_checks,))
+        )
 
     def _create_checks(self, simulation: Simulation) -> OutcomeChecks:
-        world = as_simulated(self.world)
+        world = as_simulated(simulation.world)
         view = simulation.view
-        disturbances = Disturbances(world, view, self.scenario.cluster, simulation.uptime)
+        disturbances = Disturbances(world, view, simulation.scenario.cluster, simulation.uptime)
         world.add_observer(disturbances)
         context = RunContext(
-            self.scenario,
+            simulation.scenario,
             world,
             view,
             simulation.monitor,
@@ -71,25 +102,17 @@ class CheckedRunner(ScenarioRunner):
     def play(self, progress: Progress | None = None) -> None:
         """Run the scenario to its end, and then until the swarm has settled."""
         self.play_to_end(progress)
-        if not self.begin_failure:
+        if not self.startup.failure:
             self._drain_requests(progress)
             self._checks.settle(partial(self._advance_past_end, SECOND, progress))
 
-    def _build_result(self, remarks: Sequence[Remark]) -> CheckedResult:
-        checks, began = self._checks, self._checks.settling_began
-        self.expectations += checks.build_undecided_results(self.end)
-        outcome = {
-            "settling_began": None if began is None else began / SECOND,
-            "not_evaluated": checks.unsettled or None,
-            "quirks": checks.exemptions,
-        }
-        return cast("CheckedResult", {**super()._build_result(remarks), "outcome": outcome})
+    def _create_result_builder(self, parts: RunParts) -> CheckedResultBuilder:
+        return CheckedResultBuilder(parts, self._checks)
 
 
 def run_checked(source: Scenario | Path | str, *, commands_are_valid: bool = False) -> Run:
     """Run a scenario, a file or YAML text with the outcome checks."""
     scenario = source if isinstance(source, Scenario) else load_scenario(source, runnable=True)
     with plant_scenario_bug(scenario):
-        return CheckedRunner(
-            scenario, commands_are_valid=commands_are_valid, planted=scenario.x_mutant
-        ).run()
+        options = RunOptions(planted=scenario.x_mutant)
+        return CheckedRunner(scenario, options, commands_are_valid=commands_are_valid).run()

@@ -15,6 +15,7 @@ from simswarm.cli.show import format_impact, print_impact
 from simswarm.report.history import Impact, Period, RunHistory
 from simswarm.report.impact import ASCII, UNICODE, format_impact_table
 from simswarm.report.viewer.run_data import RunDataBuilder
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -122,7 +123,7 @@ STACK = {
 @settings(SETTINGS, max_examples=20, derandomize=True)
 @given(scenarios(stack=STACK, operations=False, min_events=2))
 def test_the_impact_is_what_the_engines_themselves_hold(example):
-    runner = ScenarioRunner(simswarm.load_scenario(example.text), until=150 * SECOND)
+    runner = ScenarioRunner(simswarm.load_scenario(example.text), RunOptions(until=150 * SECOND))
     runner.form()
     world, containers = runner.world, {}
     # Removing a container takes longer than one slice, so none escapes.

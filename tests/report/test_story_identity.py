@@ -12,7 +12,7 @@ from simswarm.cli.state import state
 from simswarm.report.story import Story
 from simswarm.report.task_path import TaskPaths
 from simswarm.report.viewer.tracks import Tracks
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.seek import replay_until
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
@@ -36,7 +36,7 @@ def build_scenario(directory: Path, *events: str, head: str = "") -> Scenario:
 
 
 def trace(scenario: Scenario, seconds: int) -> list[TraceRecord]:
-    return list(ScenarioRunner.replay_until(scenario, seconds * SECOND).world.trace)
+    return list(replay_until(scenario, seconds * SECOND).world.trace)
 
 
 def tell(records: list[TraceRecord]) -> str:

@@ -13,6 +13,7 @@ import pytest
 from simswarm.cli.app import run as cli
 from simswarm.report.story import Story
 from simswarm.runner.fork import fork_scenario
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_locked, load_scenario
@@ -149,7 +150,7 @@ def test_after_all_managers_restart_requests_can_fail_while_every_name_is_right(
     knows_all = " && ".join(f"size(nodes.{node}.resolves['web']) == 6" for node in workers)
     settings = {"expect": [{"always": knows_all, "during": "85s..100s"}], "until": "105s"}
     file = Path(__file__).parents[2] / "scenarios" / "fidelity" / "names-manager-faults.yaml"
-    done = play(load_scenario(file, settings, runnable=True), seed=1)
+    done = play(load_scenario(file, settings, runnable=True), RunOptions(seed=1))
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
     assert all(invariant.holds for invariant in done.invariants)
     assert {premise.cause for premise in done.unmet_premises} == {"trigger"}  # after `until`
@@ -464,7 +465,7 @@ def test_replays_and_forks_include_the_applications():
     plain = shop("5ms..9ms")
     assert play(load_locked(plain.lock())).digest == plain.digest != shop("5ms..8ms").digest
     fork = play(fork_scenario(plain.scenario, 3 * SECOND, ["crash: w2"]))
-    before = [play(one.scenario, until=3 * SECOND - 1).digest for one in (plain, fork)]
+    before = [play(one.scenario, RunOptions(until=3 * SECOND - 1)).digest for one in (plain, fork)]
     assert before[0] == before[1]
     assert (causes(plain), causes(fork)) == (set(), {"db is down"})
 

@@ -10,8 +10,10 @@ from simswarm.check.invariant import Invariant
 from simswarm.report.history import RunHistory
 from simswarm.report.timeline import build_event_labels
 from simswarm.runner.fork import fork_scenario
+from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.bundle import Bundle, find_first_difference
-from simswarm.runner.runner import NotConverged, ScenarioRunner, play
+from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.runner.seek import replay_until
 from simswarm.runner.state.readiness import describe_missed_join
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import Session
@@ -127,7 +129,7 @@ def test_explain_repeats_a_decision_from_before_time_0():
 
 
 def test_a_run_that_never_began_can_be_shown_at_any_time():
-    runner = ScenarioRunner.replay_until(load_scenario(text(NOWHERE)), 7 * SECOND)
+    runner = replay_until(load_scenario(text(NOWHERE)), 7 * SECOND)
     assert (runner.end, runner.world.t) == (7 * SECOND, 7 * SECOND + 1)
 
 
@@ -207,6 +209,6 @@ until: 1ms
         return describe_missed_join(runner.simulation.view)
 
     with monkeypatch.context() as patched:
-        patched.setattr("simswarm.runner.runner.describe_missed_join", lambda view: "")
+        patched.setattr("simswarm.runner.startup.describe_missed_join", lambda view: "")
         seed = next(filter(hole_at_time_0, range(1, 100)))
     assert hole_at_time_0(seed) == ""

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.runner.cluster import Cluster, CommandFailed
-from simswarm.runner.runner import NotConverged
+from simswarm.runner.interactive import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
 

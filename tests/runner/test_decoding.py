@@ -9,7 +9,8 @@ from simswarm.cli.app import run as command
 from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.run import play
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.runner import runner
+from simswarm.runner import stepper
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import Task
@@ -37,7 +38,7 @@ until: 25s
 
 @pytest.fixture
 def every_swarm_is_large(monkeypatch):
-    monkeypatch.setattr(runner, "LARGE_SWARM_NODES", 1)
+    monkeypatch.setattr(stepper, "LARGE_SWARM_NODES", 1)
 
 
 def send_with_wrong_type(monkeypatch, kind, field):
@@ -53,7 +54,7 @@ def send_with_wrong_type(monkeypatch, kind, field):
 
 
 def finished(**options) -> ScenarioRunner:
-    one = ScenarioRunner(simswarm.load_scenario(SCENARIO), **options)
+    one = ScenarioRunner(simswarm.load_scenario(SCENARIO), RunOptions(**options))
     one.form()
     one.play()
     return one

@@ -13,8 +13,10 @@ from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model import Cluster, Scenario
 from simswarm.scenario.model.expect import Expectation, Spread
 from simswarm.scenario.model.traffic import Flow
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import create_trace_record
@@ -34,6 +36,8 @@ from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, Serv
 from simswarm.swarm.store import Created, Updated
 from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.network.faults import Condition, LinkFault
+
+SCENARIO = Scenario(simswarm=1, name="stage", cluster=Cluster(managers=3, workers=2))
 
 
 class World:
@@ -63,7 +67,7 @@ class Stage:
 
     def __init__(self) -> None:
         self.world = World()
-        self.view = ClusterView(self.world, ("m1", "m2", "m3"), self.world)
+        self.view = ClusterView(self.world, SCENARIO, infer_applications(SCENARIO), self.world)
         self.tasks: dict[int, Task] = {}
         self.service: Service | None = None
         self.told: list[ExpectationResult] = []

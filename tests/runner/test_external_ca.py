@@ -26,7 +26,11 @@ def ready(*orders: str) -> set[str]:
     runner = ScenarioRunner(load_scenario("simswarm: 1\nname: signers\n", shape, runnable=True))
     runner.form()
     runner.play()
-    assert not [violation for invariant in runner.invariants for violation in invariant.violations]
+    assert not [
+        violation
+        for invariant in runner.simulation.invariants
+        for violation in invariant.violations
+    ]
     nodes = runner.simulation.view.committed.nodes.values()
     return {facts.node.name for facts in nodes if facts.node.status.state is NodeState.READY}
 

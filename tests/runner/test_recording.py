@@ -12,7 +12,7 @@ import simswarm
 from simswarm.docker.client import UsageError
 from simswarm.files.yamltext import Document
 from simswarm.runner.cluster import Cluster
-from simswarm.runner.runner import NotConverged
+from simswarm.runner.interactive import NotConverged
 from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
 

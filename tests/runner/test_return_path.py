@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.assumptions import ARP_CACHE, Assumption, format_assumption_report
@@ -68,7 +69,7 @@ def test_the_arp_cache_ends_with_the_last_container_of_the_node():
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_a_worker_that_was_cut_off_loses_no_requests_after_the_heal(seed):
-    done = play(load_scenario(AFTER_A_HEAL, {"until": "70s"}, runnable=True), seed=seed)
+    done = play(load_scenario(AFTER_A_HEAL, {"until": "70s"}, runnable=True), RunOptions(seed=seed))
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.effects import Deliver
@@ -59,7 +60,8 @@ class Taps:
 @pytest.mark.parametrize("seed", range(1, 7))
 def test_a_secret_is_found_nowhere_else(seed: int, tmp_path: Any) -> None:
     runner = ScenarioRunner(
-        load_scenario(SCENARIO.replace("SEED", f"{seed:06x}")), seed=seed, views=True
+        load_scenario(SCENARIO.replace("SEED", f"{seed:06x}")),
+        RunOptions(seed=seed, keeps_summaries=True),
     )
     taps = Taps()
     runner.world.add_observer(taps)

@@ -34,11 +34,11 @@ class Diary:
 class Play:
     """A timeline with a clock that jumps to what is due next."""
 
-    def __init__(self, *events: dict, seed: int = 1) -> None:
+    def __init__(self, *events: dict, seed: int = 1, lateness: int = 0) -> None:
         self.diary = Diary()
         self.event_times = EventTimes()
         parsed = [Event.model_validate(event) for event in events]
-        self.line = Timeline(parsed, self.event_times, self.diary, Entropy(seed))
+        self.line = Timeline(parsed, self.event_times, self.diary, Entropy(seed), lambda: lateness)
         self.variables = {"raft": SimpleNamespace(), "time": 0.0}
         self.line.begin(self.tree({}))
 
@@ -67,8 +67,11 @@ def test_events_fire_at_their_times_and_ties_run_in_file_order():
 
 
 def test_after_counts_from_the_moment_at_which_a_late_event_really_happened():
-    play = Play(note("first", at="1s", id="first"), note("second", after="first + 300ms"))
-    play.line.lateness = lambda: SECOND // 2
+    play = Play(
+        note("first", at="1s", id="first"),
+        note("second", after="first + 300ms"),
+        lateness=SECOND // 2,
+    )
     assert play.run(10) == [(1, "first"), (1.8, "second")]
 
 
@@ -114,7 +117,7 @@ def test_a_condition_that_holds_at_the_start_must_first_become_false():
     Play.tree_at_start = None
     play.diary, play.event_times = Diary(), EventTimes()
     event = Event.model_validate(note("now", when="raft.term == 2"))
-    play.line = Timeline([event], play.event_times, play.diary, Entropy(1))
+    play.line = Timeline([event], play.event_times, play.diary, Entropy(1), lambda: 0)
     play.line.begin(Play.tree({"term": 2}))
     play.look(term=2)
     assert play.run(1) == []

@@ -8,6 +8,7 @@ import pytest
 
 from simswarm.cli.app import run as cli
 from simswarm.runner.fork import fork_scenario
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.state.requests import RequestLog
@@ -28,7 +29,7 @@ stack:
 
 def run(more: str = "", seed: int = 1, **settings: Any) -> Run:
     text = SCENARIO if "stack:" not in more else "simswarm: 1\nname: traffic\n"
-    return play(load_scenario(text + more, settings, runnable=True), seed=seed)
+    return play(load_scenario(text + more, settings, runnable=True), RunOptions(seed=seed))
 
 
 def failures(run: Run, start: float) -> list[dict[str, Any]]:
@@ -392,7 +393,7 @@ def test_a_fork_has_the_same_gossip_and_requests_until_it_begins():
     fork = play(
         fork_scenario(plain.scenario, 10 * SECOND, ["partition: {groups: [w1], only: overlay}"])
     )
-    before = [play(one.scenario, until=10 * SECOND - 1).digest for one in (plain, fork)]
+    before = [play(one.scenario, RunOptions(until=10 * SECOND - 1)).digest for one in (plain, fork)]
     assert before[0] == before[1]
     assert failures(fork, 10) != failures(plain, 10) == []
     assert play(load_locked(fork.lock())).digest == fork.digest != plain.digest

@@ -16,6 +16,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from simswarm.hunt.mutants.patch import Patch
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.model.objects import NodeState
@@ -58,7 +59,7 @@ def played(seed: int, events: list[dict[str, Any]]) -> ScenarioRunner:
         "events": [*events, *convergence],
     }
     runner = ScenarioRunner(
-        load_scenario("simswarm: 1\nname: storm\n", storm, runnable=True), seed=seed
+        load_scenario("simswarm: 1\nname: storm\n", storm, runnable=True), RunOptions(seed=seed)
     )
     runner.form()
     runner.play()
@@ -91,7 +92,9 @@ def left_behind(runner: ScenarioRunner) -> list[str]:
 
 def check(seed: int, events: list[dict[str, Any]]) -> None:
     runner = played(seed, events)
-    assert [invariant.name for invariant in runner.invariants if not invariant.holds] == []
+    assert [
+        invariant.name for invariant in runner.simulation.invariants if not invariant.holds
+    ] == []
     if runner.simulation.view.has_working_leader():
         assert left_behind(runner) == []
 

@@ -10,7 +10,7 @@ from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 
 import simswarm
 from simswarm.hunt.mutants import planted
-from simswarm.runner.runner import NotConverged
+from simswarm.runner.interactive import NotConverged
 from simswarm.swarm.manager.orchestrator import replicated
 from simswarm.swarm.raft import quorum
 from simswarm.testing import SwarmMachine

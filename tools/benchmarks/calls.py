@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 
 import simswarm
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
@@ -57,7 +58,7 @@ def _swarm(name: str, seconds: int, tasks: int = 0) -> Work:
 
 def _scenario(name: str) -> Work:
     scenario = load_scenario(find_scenario(name), runnable=True)
-    return lambda: sum(play(scenario, seed=seed).result["events"] for seed in (1, 2))
+    return lambda: sum(play(scenario, RunOptions(seed=seed)).result["events"] for seed in (1, 2))
 
 
 def _raft_core() -> Work:

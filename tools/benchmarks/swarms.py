@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
-from simswarm.runner.runner import LARGE_SWARM_NODES
+from simswarm.runner.stepper import LARGE_SWARM_NODES
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.manager.manager import Manager

@@ -91,7 +91,7 @@ class Context:
         self.versions = ClientChoice(client, "20.10")
         self.local_networks: LocalNetworks = {}
         self.registry = None
-        self.addresses = NodeAddresses(lambda: ())
+        self.addresses = NodeAddresses(lambda: (), hostnames={})
 
     @property
     def local_images(self) -> LocalImages:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Trace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
@@ -73,9 +74,9 @@ def scenario(case: Case, flows: tuple[Flow, ...]) -> JsonObject:
 
 
 def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
-    runner = ScenarioRunner(load_data(scenario(case, flows)), seed=seed, digest=False)
+    runner = ScenarioRunner(load_data(scenario(case, flows)), RunOptions(seed=seed, digest=False))
     runner.form()
-    assert not runner.begin_failure, runner.begin_failure
+    assert not runner.startup.failure, runner.startup.failure
     noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))

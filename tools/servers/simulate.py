@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.json_types import JsonObject
@@ -61,9 +62,9 @@ class RecordingClient:
 
 def simulate(case: Case, seed: int) -> Run:
     """Run a case once. Requests that were sent too late to time out are left out."""
-    runner = ScenarioRunner(load_data(scenario(case)), seed=seed, digest=False)
+    runner = ScenarioRunner(load_data(scenario(case)), RunOptions(seed=seed, digest=False))
     runner.form()
-    assert not runner.begin_failure, runner.begin_failure
+    assert not runner.startup.failure, runner.startup.failure
     noted: dict[str, list[simulated.RequestOutcome]] = {}
     for state in runner.simulation.traffic.flows:
         state.client = RecordingClient(state.client, noted.setdefault(state.name, []))

@@ -6,6 +6,7 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import Unsupported
@@ -33,7 +34,7 @@ def record_raft_events(scenario: Scenario, until: Duration | None = None) -> Raf
     Raises:
         Unsupported: The run uses a feature that the specification doesn't model.
     """
-    runner = ScenarioRunner(scenario, until=until)
+    runner = ScenarioRunner(scenario, RunOptions(until=until))
     world = runner.world
     trace = FormalTrace(lambda: world.now)
     world.add_observer(trace)

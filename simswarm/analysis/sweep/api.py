@@ -22,7 +22,7 @@ from simswarm.parallel.executor import Workers, connect_to_dask, create_process_
 from simswarm.parallel.user_function import PackedFunction, pack_function
 from simswarm.runner.results.journal import Row, lock_directory
 from simswarm.runner.results.run import Run, warn_of_private_files
-from simswarm.runner.runner import require_supported_scenario
+from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.grammar import quantities
 from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.loading.load import load_locked_with_overrides, resolve_scenario

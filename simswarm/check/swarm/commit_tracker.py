@@ -19,13 +19,22 @@ from simswarm.worlds.sim.driver import Host
 class CommitTracker:
     """Simulation observer that feeds `stream` with the entries that one swarm commits."""
 
-    on_second_swarm: Callable[[str], None] | None = None
-    """Called with the name of a node whose manager belongs to another swarm than `stream`."""
+    def __init__(
+        self,
+        *,
+        on_second_swarm: Callable[[str], None] | None = None,
+        on_new_swarm: Callable[[], None] | None = None,
+    ) -> None:
+        """Create a tracker, which follows the first swarm that it finds.
 
-    on_new_swarm: Callable[[], None] | None = None
-    """Called when `stream` switches to a new swarm, after all managers have left the old swarm."""
-
-    def __init__(self) -> None:
+        Args:
+            on_second_swarm: Called with the name of a node whose manager belongs to another swarm
+                than `stream`.
+            on_new_swarm: Called when `stream` switches to a new swarm, after all managers have left
+                the old swarm.
+        """
+        self._on_second_swarm = on_second_swarm
+        self._on_new_swarm = on_new_swarm
         self.stream = CommittedStream()
         self._swarm = ""
         """The cluster id of the swarm that `stream` tracks."""
@@ -78,11 +87,11 @@ class CommitTracker:
         credentials = getattr(host.node, "credentials", None)
         swarm = self._swarm if credentials is None else credentials.cluster_id
         if self._swarm not in ("", swarm):
-            if self.on_second_swarm is not None:
-                self.on_second_swarm(host.name)
+            if self._on_second_swarm is not None:
+                self._on_second_swarm(host.name)
             if not self.stream.reset_for_new_swarm():
                 return False
-            if self.on_new_swarm is not None:
-                self.on_new_swarm()
+            if self._on_new_swarm is not None:
+                self._on_new_swarm()
         self._swarm = swarm
         return self.stream.is_tracking(host.name)

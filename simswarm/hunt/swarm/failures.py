@@ -21,6 +21,7 @@ from simswarm.hunt.planting import plant_scenario_bug
 from simswarm.hunt.raft.run import PASSED, UNKNOWN, VIOLATED, Outcome
 from simswarm.hunt.swarm.states import find_reached_states
 from simswarm.runner.bootstrap import FormationFailed
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
@@ -119,7 +120,7 @@ def run_scenario(
     scenario: Scenario,
     *,
     digest: bool = True,
-    runner: Callable[..., ScenarioRunner] = ScenarioRunner,
+    runner: Callable[[Scenario, RunOptions], ScenarioRunner] = ScenarioRunner,
 ) -> RunOutcome:
     """Run a scenario and return its outcome.
 
@@ -133,11 +134,10 @@ def run_scenario(
         StrategyError: the user's placement function is missing or has failed.
         Unsupported: its `x-mutant` is unknown.
     """
+    options = RunOptions(digest=digest, planted=scenario.x_mutant, shares_objects=False)
     with plant_scenario_bug(scenario):
         try:
-            run = runner(
-                scenario, digest=digest, planted=scenario.x_mutant, shares_objects=False
-            ).run()
+            run = runner(scenario, options).run()
         except (ScenarioError, StrategyError, Unsupported, FormationFailed):
             raise
         except Exception as error:

@@ -11,7 +11,7 @@ from simswarm.live.compare.traced import read_trace
 from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import require_supported_scenario
+from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Event, Scenario, actions

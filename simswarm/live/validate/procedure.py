@@ -41,10 +41,12 @@ from simswarm.live.validate.validation import (
 )
 from simswarm.parallel.executor import create_process_pool
 from simswarm.report.story import format_span
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import format_changes
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import Progress, play
+from simswarm.runner.runner import play
+from simswarm.runner.stepper import Progress
 from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
@@ -200,7 +202,9 @@ class Validator:
 
     def _announce_duration(self, run_count: int) -> None:
         with self.frontend.show_wait("simulating it once"):
-            lasts = round(play(self.scenario, digest=False).result["simulated_seconds"] * 1e9)
+            lasts = round(
+                play(self.scenario, RunOptions(digest=False)).result["simulated_seconds"] * 1e9
+            )
         self.frontend.say(
             f"{self.scenario.name}: {plural(run_count, 'real run')} of about {format_span(lasts)}, "
             f"in total {format_span(run_count * lasts)} plus the time to start and remove each "
@@ -242,7 +246,9 @@ class Validator:
         scenario = build_simulated_scenario(self.scenario, self.runs)
         if self.runs:
             with OptionalOutput("the bundle of a simulated run"):
-                self.example = play(scenario, views=True).save(self._get_bundle_path("simulated"))
+                self.example = play(scenario, RunOptions(keeps_summaries=True)).save(
+                    self._get_bundle_path("simulated")
+                )
         lock = format_locked_scenario(scenario)
         with create_process_pool(workers) as pool:
             for batch in (FIRST_SEEDS, MORE_SEEDS) if seeds is None else (seeds,):

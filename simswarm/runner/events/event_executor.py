@@ -60,6 +60,7 @@ class EventExecutor:
         view: ClusterView,
         clients: Clients,
         requests: SingleRequests,
+        patches: PatchRunner,
         image_steps: ImageSteps,
         scenario: Scenario,
         entropy: Entropy,
@@ -74,7 +75,7 @@ class EventExecutor:
         power = MachinePower(world, view, scenario.cluster, self._reporter.warn)
 
         self.boots = power.boots
-        self.patches = PatchRunner(world, view, clients)
+        self.patches = patches
         self.machine_faults = MachineFaults(world, scenario.cluster.machines)
         self.resolved = targets.drawn
         """The nodes of random targets: event index → field → nodes; for the locked scenario."""

@@ -61,9 +61,9 @@ class PatchRunner:
     _world: World
     _view: ClusterView
     _clients: Clients
-    describe_stale_routes: Callable[[], str] = str
+    _describe_stale_routes: Callable[[], str]
     """Describes stale routing state in a node, proxy or load balancer; empty if there is none."""
-    on_end: Callable[[Event, Instant], None] | None = None
+    _on_end: Callable[[Event, Instant], None]
     """Called when a patch is complete or has stopped."""
     under_way: list[Event] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
@@ -150,8 +150,7 @@ class PatchRunner:
         self.under_way.remove(event)
         if id is not None:
             self._view.event_times.undo(id, self._world.t)
-        if self.on_end is not None:
-            self.on_end(event, self._world.t)
+        self._on_end(event, self._world.t)
 
     def _record_step(self, event: Event, name: str, step: str, **fields: Field) -> None:
         self._world.observe(name, "patch.step", event=event.id, step=step, **fields)
@@ -249,7 +248,7 @@ class PatchRunner:
                     missing = explain_unready(world, self._view)
                     raise _StepTimeout(f"not converged after {format_span(limit)} ({missing})")
         since = world.t
-        while self.describe_stale_routes() and world.t - since < ROUTES_LIMIT:
+        while self._describe_stale_routes() and world.t - since < ROUTES_LIMIT:
             yield POLL_INTERVAL
 
     def _describe_remaining_work(self, name: str) -> str:

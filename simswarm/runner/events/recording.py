@@ -1,7 +1,7 @@
 """Records the events that are injected into a running swarm, and writes them as a scenario.
 
-`Cluster`, `serve` and `play` change a swarm only through `ScenarioRunner.inject`, so the scenario
-that they started from, followed by the injected events, describes the whole run.
+`Cluster`, `serve` and `play` change a swarm only through `InteractiveRunner.inject`, so the
+scenario that they started from, followed by the injected events, describes the whole run.
 
 Invariants:
     I1. A run of the recording has the same digest as the recorded swarm.

@@ -89,10 +89,11 @@ class Timeline:
         event_times: EventTimes,
         executor: EventExecutor,
         entropy: Entropy,
+        lateness: Callable[[], Duration],
         window: TimeRange | None = None,
     ) -> None:
         """Plan the events. `window` is the period in which the nemesis injects faults, if any."""
-        self.lateness: Callable[[], Duration] = lambda: 0
+        self._lateness = lateness
         """Returns how much later than `now` an action really happens; 0 in a simulation."""
         self.are_injections_endless = False
         """True if the events that are injected from now on may never stop coming."""
@@ -200,7 +201,7 @@ class Timeline:
         for follower in self._followers.get(id, ()):
             trigger = follower.event.trigger
             assert isinstance(trigger, AfterEvent)
-            self._schedule_action(now + self.lateness() + trigger.delay, follower, _Operation.FIRE)
+            self._schedule_action(now + self._lateness() + trigger.delay, follower, _Operation.FIRE)
 
     def _schedule_action(self, at: Instant, planned: _PlannedEvent, operation: _Operation) -> None:
         heappush(self._queue, _QueueEntry(at, planned.number, operation))

@@ -60,6 +60,7 @@ class ExpectationMonitor:
         self._view = view
         self._announce = announce
         self._expectations = [Occurrences(checker, events) for checker in checkers]
+        """The checkers of each expectation; its `event` is None unless that event repeats."""
         self._triggers = [event.when for event in events if event.when is not None]
         self._optional_events = [event.id for event in events if event.id and event.may_fail]
         self._waiting: list[Occurrences] = []
@@ -74,6 +75,8 @@ class ExpectationMonitor:
         """Replace each checker with an adapted one, before the scenario begins."""
         for expectation in self._expectations:
             expectation.checkers = [*map(adapt, expectation.checkers)]
+
+    # ── during the run ───────────────────────────────────────────────────────────────────────
 
     def observe(self, now: Instant) -> None:
         """Let all checkers evaluate the cluster's state."""
@@ -116,6 +119,8 @@ class ExpectationMonitor:
         """Return True if any checker is waiting for requests that are still in flight."""
         return any(checker.count_in_flight_requests(end_of_run) for checker in self.checkers)
 
+    # ── at the end of the run ────────────────────────────────────────────────────────────────
+
     def end(self, now: Instant) -> None:
         """Mark the end of the run, and decide the expectations that await no in-flight requests."""
         self._view.event_times.end = now
@@ -130,7 +135,8 @@ class ExpectationMonitor:
         """Decide all remaining expectations, and return the results of all of them."""
         end = self._view.event_times.end
         if end is None:
-            self.end(end := now)
+            end = now
+            self.end(end)
         while self._waiting:
             self._decide_expectation(self._waiting.pop(0), end)
         return [self._build_result(expectation, end) for expectation in self._expectations]
@@ -194,8 +200,8 @@ class ExpectationMonitor:
     def _had_effect(self, checker: ExpectationChecker) -> bool:
         """Return False if the occurrence that starts a check did nothing that it could judge."""
         id = find_starting_event(checker.check)
-        is_idle = self._view.event_log.explain_no_effect(id)
-        return not is_idle or id in self._list_expected_refusals(checker.check)
+        idle_reason = self._view.event_log.explain_no_effect(id)
+        return not idle_reason or id in self._list_expected_refusals(checker.check)
 
     def _list_expected_refusals(self, check: model.Check) -> list[str]:
         """Return the refused events that a check refers to, if the check reads a response."""
@@ -207,6 +213,7 @@ class ExpectationMonitor:
     def _decide_verdict(
         self, checker: ExpectationChecker, end: Instant, may_fail: Container[str]
     ) -> None:
+        """Take a checker's final verdict, and replace it if a precondition wasn't met."""
         checker.finish(end)
         correction = _find_overriding_verdict(checker.check, self._view, may_fail)
         if correction is not None:
@@ -235,6 +242,8 @@ class ExpectationMonitor:
         ]
         return [*self._optional_events, *read]
 
+    # ── announcing verdicts ──────────────────────────────────────────────────────────────────
+
     def _report_verdict(self, checker: ExpectationChecker) -> None:
         if checker.verdict is not None and not checker.reported:
             checker.reported = True
@@ -242,7 +251,9 @@ class ExpectationMonitor:
 
     def _report_first_failure(self, expectation: Occurrences, now: Instant) -> None:
         """Announce the first occurrence that fails. A pass is known only when the run ends."""
-        for checker in () if expectation.has_announced_failure else expectation.checkers:
+        if expectation.has_announced_failure:
+            return
+        for checker in expectation.checkers:
             if checker.verdict != "fail" or not self._had_effect(checker):
                 continue
             id = find_starting_event(checker.check) or ""

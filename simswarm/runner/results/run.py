@@ -3,7 +3,7 @@
 Invariants:
     I1. A bundle's locked scenario gives the run's digest again, on the same model version.
 
-Runs are executed in `runner/runner.py`. The contents of the result are built in `result.py`.
+Runs are executed in `runner/runner.py`. `runner/result_builder.py` builds the `Run`.
 """
 
 from __future__ import annotations

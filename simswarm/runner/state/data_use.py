@@ -84,9 +84,13 @@ class Conflict(NamedTuple):
 class DataUse:
     """The data directories of the running containers."""
 
-    def __init__(self, world: World, committed: CommittedState, truth: GroundTruth) -> None:
-        self._world, self._committed, self._truth = world, committed, truth
-        self.scenario: Scenario | None = None
+    def __init__(
+        self, world: World, scenario: Scenario, committed: CommittedState, truth: GroundTruth
+    ) -> None:
+        self._world = world
+        self._committed = committed
+        self._truth = truth
+        self._scenario = scenario
         """The scenario whose statements about images and services apply."""
         self._unknown: list[TraceRecord] = []
         """The starts whose tasks are not known yet. A real Docker swarm is polled, so a container
@@ -147,7 +151,7 @@ class DataUse:
         # A mount of a volume group gets its volume from the scheduler.
         chosen = {volume.target: volume.id for volume in task.volumes}
         storage = []
-        data = find_service_data(task.service_name, container, self.scenario)
+        data = find_service_data(task.service_name, container, self._scenario)
         for directory in data.directories:
             location = directory.location
             if location.mount is not None and location.mount.target in chosen:

@@ -1,13 +1,21 @@
-"""Combines a cluster's committed state, actual state and event times into one view for checks."""
+"""Combines a cluster's committed state, actual state and event times into one view for checks.
+
+    committed log entries ──> `committed`: what the managers believe
+    trace records ──────────> `truth`: what is actually running
+    the timeline ───────────> `event_times`, `event_log`, `action_results`: what the events did
+
+The two states differ after a fault: the tasks of a crashed node count as running until its
+heartbeats time out. The methods here answer the questions that need both states, or the state of
+the network. `runner/simulation.py` keeps the view up to date.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 
 from simswarm.check.monitor import Monitor
 from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.client.local_networks import LocalNetworks
-from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.data_use import DataUse
 from simswarm.runner.state.event_log import EventLog
@@ -17,9 +25,12 @@ from simswarm.runner.state.health_checks import HealthCheckUse
 from simswarm.runner.state.requests import Requests
 from simswarm.runner.state.split_brain import SplitBrain
 from simswarm.runner.state.stalled_store import find_expired_ready_nodes, has_uncommitted_entries
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.model.traffic import Flow
+from simswarm.scenario.model.cluster import get_client_and_engine_versions
+from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.programs.containers import sketch_container
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network, TaskState
 from simswarm.swarm.model.specs import ServiceSpec
@@ -37,36 +48,46 @@ class ClusterView:
     """The state of a cluster that conditions and expectations can refer to."""
 
     def __init__(
-        self, world: World, first_managers: tuple[str, ...], monitor: Monitor | None
+        self, world: World, scenario: Scenario, inferred: InferenceResult, monitor: Monitor | None
     ) -> None:
-        """Create an empty view. `first_managers` are the managers that initially form the swarm."""
+        """Create the view of a cluster whose nodes have not booted yet.
+
+        Args:
+            world: The world in which the cluster runs.
+            scenario: The scenario of the run.
+            inferred: The scenario's applications and flows, completed by inference.
+            monitor: The monitor of the invariants, or None if the run doesn't check them.
+        """
         self._world = world
-        self._first_managers = first_managers
+        self._first_managers = scenario.cluster.manager_names
         self._monitor = monitor
+        self.now: Instant = 0
+        """The time since t = 0 at which conditions and expectations are evaluated."""
         self.committed = CommittedState()
         """Nodes, services and tasks as the managers have committed them."""
         self.truth = GroundTruth()
         """The real state of processes, containers and disks, whatever the managers know."""
         self.split_brain = SplitBrain()
         """The periods in which `committed` followed only one of two working Raft groups."""
-        self.data = DataUse(world, self.committed, self.truth)
+        self.data = DataUse(world, scenario, self.committed, self.truth)
         """The directories in which the running containers store data."""
         self.health_checks = HealthCheckUse(self.committed)
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         self.event_log = EventLog()
-        self.versions = DEFAULT_CLIENT
+        self.versions = get_client_and_engine_versions(scenario.cluster)
         """The versions of the docker client that sends commands, and of the engines."""
         self._live_local_networks: dict[str, LocalNetworks] = {}
         """The node-local networks of the nodes that have no simulated engine, by node."""
-        self.addresses = NodeAddresses(lambda: self.nodes)
+        self.addresses = NodeAddresses(lambda: self.nodes, scenario.cluster.nodes_by_hostname)
         """The IP addresses of the machines."""
-        self.now: Instant = 0
-        self.applications: Mapping[str, Application] = {}
+        self.applications = inferred.applications
         """The application model of each service, including inferred settings."""
-        self.flows: Mapping[str, Flow] = {}
+        self.flows = dict(zip(list_flow_names(scenario.traffic), inferred.flows, strict=True))
         """The `traffic` flows by name, including inferred settings."""
-        self.starting_services: list[str] = []
+        # With `begin: converged`, all services have finished starting before t = 0.
+        starting = scenario.services if scenario.begin is None else ()
+        self.starting_services = [service.name for service in starting]
         """The initially deployed services whose tasks have not yet all accepted connections."""
         self.requests = Requests()
         """The requests of `traffic`."""
@@ -77,10 +98,51 @@ class ClusterView:
         self.past_host_fault = ""
         """The most recent host problem, even if the swarm has converged since."""
 
+    # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
     @property
     def nodes(self) -> tuple[str, ...]:
         """Names of all nodes, managers first."""
         return tuple(self._world.hosts)
+
+    def find_simulated_node(self, name: str) -> Node | None:
+        """Return the daemon of a machine, or None if it is down or isn't simulated."""
+        host = self._world.hosts.get(name)
+        return host.node if isinstance(host, Host) and isinstance(host.node, Node) else None
+
+    def is_cluster_ready(self) -> bool:
+        """Return True if there is a working leader and every node that can reach it is ready."""
+        return self.has_working_leader() and self.find_unready_node() is None
+
+    def find_unready_node(self) -> str | None:
+        """Return the name of a node that can reach the leader but is not ready, if there is one.
+
+        A node that lost its disk rejoins as a new node; its old object stays down and is ignored.
+        """
+        known = self.committed
+        for facts in known.not_ready.values():
+            name = facts.node.name
+            if known.find_node(name) is facts and self.can_reach_leader(name):
+                return name
+        return None
+
+    def find_returning_node(self) -> str:
+        """Return the name of a node whose return Swarm hasn't fully recorded yet, or "".
+
+        Such a node is booting, can reach the leader but still counts as down, or has yet to report
+        the end of its old tasks.
+        """
+        known = self.committed
+        reconnecting = [
+            facts.node.name
+            for facts in known.not_ready.values()
+            if facts.is_down
+            and known.find_node(facts.node.name) is facts
+            and self.can_reach_leader(facts.node.name)
+        ]
+        return min([*self.truth.booting, *reconnecting, *known.old_tasks.values()], default="")
+
+    # ── the network ──────────────────────────────────────────────────────────────────────────
 
     @property
     def topology(self) -> PhysicalNetwork:
@@ -88,33 +150,23 @@ class ClusterView:
         return self._world.topology
 
     @property
-    def committed_lost(self) -> int:
-        """Number of committed log entries that were found to be lost."""
-        assert self._monitor is not None, "only the invariants find lost entries"
-        if self.store_erased_at is not None:
-            return self._monitor.raft.committed_count
-        return self._monitor.committed_lost
+    def has_network_faults(self) -> bool:
+        """True if a partition or a link fault is active, or a switch has no power."""
+        return self._world.has_network_faults
 
-    @property
-    def store_erased_at(self) -> Instant | None:
-        """The time at which the last manager's disk was erased, or None if one has the Raft log."""
-        truth = self.truth
-        if not truth.lost_disks:
-            return None
-        erased = truth.lost_disks.keys() & truth.disk_lost_at.keys()
-        if not self.members or not erased.issuperset(self.members):
-            return None
-        return max(truth.disk_lost_at[name] for name in self.members)
+    def can_communicate(self, a: str, b: str) -> bool:
+        """Return True if the control-plane link between two nodes is cut in neither direction."""
+        return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
 
-    @property
-    def logs_diverged_at(self) -> Instant | None:
-        """The time from which the managers are known to disagree on the committed log, or None."""
-        return None if self._monitor is None else self._monitor.logs_diverged_at
+    def can_containers_communicate(self, a: str, b: str) -> bool:
+        """Return True if overlay network traffic can flow in both directions between two nodes."""
+        is_blocked = self._world.is_overlay_blocked
+        return not is_blocked(a, b) and not is_blocked(b, a)
 
-    def find_simulated_node(self, name: str) -> Node | None:
-        """Return the daemon of a machine, or None if it is down or isn't simulated."""
-        host = self._world.hosts.get(name)
-        return host.node if isinstance(host, Host) and isinstance(host.node, Node) else None
+    def _delivers_messages(self, source: str, target: str) -> bool:
+        """Return True if a control-plane link isn't cut, and doesn't hold this direction back."""
+        link = self._world.get_link_condition(source, target, "raft")
+        return self.can_communicate(source, target) and not link.fault.hold
 
     def gossip_tables(self, name: str) -> NodeNetworks | None:
         """Return a node's routing tables, or None if they are unavailable.
@@ -151,47 +203,7 @@ class ClusterView:
         found = (known.networks.get(id) or known.removed_networks.get(id) for id in ids)
         return [network for network in found if network is not None]
 
-    def update_starting_services(self) -> None:
-        """Remove from `starting_services` the services that have finished starting."""
-        for name in tuple(self.starting_services):
-            service = self.committed.services_by_name.get(name)
-            if service is not None and self.truth.serving[name] >= max(service.desired, 1):
-                self.starting_services.remove(name)
-
-    def writes_to_local_disk(self, service: str, task: str) -> bool:
-        """Return True if a service has `state: volume`, unless all of its task's data is remote."""
-        if self.applications.get(service, Application()).state != "volume":
-            return False
-        facts = self.committed.services_by_name.get(service)
-        found = None if facts is None else facts.tasks.get(task)
-        storage = () if found is None else self.data.build_writer(found).storage
-        return not storage or any(entry.directory.location.scope != "swarm" for entry in storage)
-
-    def forecast(self, spec: ServiceSpec) -> Forecast:
-        """Predict the life of a container that a service with this spec would start now."""
-        config = sketch_container(spec)
-        return forecast_container(config, self._world.registry.get_container_behaviour(config))
-
-    def awaits_server(self, container: Container) -> bool:
-        """Return True if a running container doesn't listen, although it will start a server."""
-        service = self.committed.services_by_name.get(container.service)
-        if container.listening or service is None:
-            return False
-        return self.forecast(service.service.spec).is_server
-
-    @property
-    def has_network_faults(self) -> bool:
-        """True if a partition or a link fault is active, or a switch has no power."""
-        return self._world.has_network_faults
-
-    def can_communicate(self, a: str, b: str) -> bool:
-        """Return True if the control-plane link between two nodes is cut in neither direction."""
-        return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
-
-    def can_containers_communicate(self, a: str, b: str) -> bool:
-        """Return True if overlay network traffic can flow in both directions between two nodes."""
-        is_blocked = self._world.is_overlay_blocked
-        return not is_blocked(a, b) and not is_blocked(b, a)
+    # ── Raft ─────────────────────────────────────────────────────────────────────────────────
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -210,20 +222,9 @@ class ClusterView:
         hosts = map(self._world.hosts.get, self.members)
         return {host.name: host.raft_progress for host in hosts if isinstance(host, Host)}
 
-    def count_running_containers(self, service: ServiceFacts) -> int:
-        """Count a service's healthy containers, excluding those that the leader cannot control.
-
-        This excludes containers on removed nodes, and on nodes that are marked down and can't reach
-        the leader. A node that has reconnected but is not ready yet counts, because it may still
-        run surplus containers.
-        """
-        count = self.truth.healthy.get(service.name, 0)
-        for name in self.committed.removed:
-            count -= self.truth.count_healthy_on_node(service.name, name)
-        for facts in self.committed.not_ready.values():
-            if facts.is_down and not self.can_reach_leader(facts.node.name):
-                count -= self.truth.count_healthy_on_node(service.name, facts.node.name)
-        return count
+    def has_working_leader(self) -> bool:
+        """Return True if a leader is up and reaches a quorum of the managers."""
+        return self.reaches_quorum(self.truth.leader)
 
     def can_reach_leader(self, name: str) -> bool:
         """Return True if a node is a running member, and can exchange messages with the leader."""
@@ -237,89 +238,40 @@ class ClusterView:
             and self._delivers_messages(name, leader)
         )
 
-    def _delivers_messages(self, source: str, target: str) -> bool:
-        """Return True if a control-plane link isn't cut, and doesn't hold this direction back."""
-        link = self._world.get_link_condition(source, target, "raft")
-        return self.can_communicate(source, target) and not link.fault.hold
+    def reaches_quorum(self, name: str) -> bool:
+        """Return True if a manager is up and can talk to a quorum."""
+        return self._has_quorum_over(name, self._delivers_messages)
 
-    def find_undetected_losses(self, services: Iterable[ServiceFacts]) -> list[str]:
-        """Return the lost nodes whose tasks of these services Swarm still counts as running.
+    def reaches_quorum_without(self, name: str, is_excluded: Callable[[LinkFault], bool]) -> bool:
+        """Return True if a manager has a quorum even without the links with certain faults."""
 
-        A node is lost if its dockerd is down or paused, or if its heartbeats can't reach the
-        leader. Swarm notices that only when they time out.
-        """
-        truth, known = self.truth, self.committed.nodes
-        if not (self._world.has_network_faults or truth.down or truth.paused):
-            return []
+        def is_usable(source: str, target: str) -> bool:
+            fault = self._world.get_link_condition(source, target, "raft").fault
+            return self._delivers_messages(source, target) and not is_excluded(fault)
+
+        return self._has_quorum_over(name, is_usable)
+
+    def _has_quorum_over(self, name: str, is_usable: Callable[[str, str], bool]) -> bool:
         members = self.members
-        connected = [name for name in members if self.can_reach_leader(name)]
-
-        def sends_heartbeats(name: str) -> bool:
-            if name in members:
-                return name in connected
-            # Any manager forwards a worker's heartbeats, which count even if the reply is held.
-            return truth.is_up(name) and any(
-                self._delivers_messages(name, manager) for manager in connected
-            )
-
-        ids = dict.fromkeys(id for service in services for id in service.per_node)
-        names = [known[id].node.name for id in ids if id in known and not known[id].is_down]
-        return [name for name in names if not sends_heartbeats(name)]
-
-    def is_settled(self, service: ServiceFacts) -> bool:
-        """Return True if a service has converged in both the Raft store and its containers."""
-        if self.is_one_shot(service):
-            return self.has_completed(service)
-        return (
-            service.settled
-            and self.count_running_containers(service) == (0 if service.is_job else service.desired)
-            and not self.committed.find_nodes_missing_task(service)
-        )
-
-    def is_one_shot(self, service: ServiceFacts) -> bool:
-        """Return True if a service is listed under `one_shot`, and isn't a job."""
-        return service.name in self._world.images.one_shot and not service.is_job
-
-    def has_completed(self, service: ServiceFacts) -> bool:
-        """Return True if each slot's newest task has exited with 0, and won't be restarted."""
-        if service.wanted or service.unsettled or service.updating:
+        up = [member for member in members if self.truth.is_functioning_manager(member)]
+        if name not in up:
             return False
-        newest = [tasks[-1] for tasks in self.committed.list_slots(service)]
-        return len(newest) >= self.committed.count_slots(service) and all(
-            task.status.state is TaskState.COMPLETE and service.is_current(task) for task in newest
-        )
+        peers = [peer for peer in up if peer != name]
+        reachable = 1 + sum(is_usable(name, peer) and is_usable(peer, name) for peer in peers)
+        return 2 * reachable > len(members)
 
-    def is_cluster_ready(self) -> bool:
-        """Return True if there is a working leader and every node that can reach it is ready."""
-        return self.has_working_leader() and self.find_unready_node() is None
+    def choose_manager(self) -> str:
+        """Return a manager to send a command to, preferably one that is up and has a quorum."""
+        members = self.members
+        live = [name for name in members if self.truth.is_up(name)]
+        with_quorum = [name for name in live if self.reaches_quorum(name)]
+        sound = [name for name in live if name not in self.truth.failed]
+        return next(iter(with_quorum or sound or live or members))
 
-    def find_unready_node(self) -> str | None:
-        """Return the name of a node that can reach the leader but is not ready, if there is one.
-
-        A node that lost its disk rejoins as a new node; its old object stays down and is ignored.
-        """
-        known = self.committed
-        for facts in known.not_ready.values():
-            name = facts.node.name
-            if known.find_node(name) is facts and self.can_reach_leader(name):
-                return name
-        return None
-
-    def find_returning_node(self) -> str:
-        """Return the name of a node whose return Swarm hasn't fully recorded yet, or "".
-
-        Such a node is booting, can reach the leader but still counts as down, or has yet to report
-        the end of its old tasks.
-        """
-        known = self.committed
-        reconnecting = [
-            facts.node.name
-            for facts in known.not_ready.values()
-            if facts.is_down
-            and known.find_node(facts.node.name) is facts
-            and self.can_reach_leader(facts.node.name)
-        ]
-        return min([*self.truth.booting, *reconnecting, *known.old_tasks.values()], default="")
+    def find_members_without_manager(self) -> list[str]:
+        """Return the Raft members whose simulated daemon is up, but runs no manager."""
+        nodes = {name: self.find_simulated_node(name) for name in self.members}
+        return [name for name, node in nodes.items() if node is not None and node.manager is None]
 
     def explain_uncommitted_state(self, *, awaits_command: bool) -> str:
         """Explain why the committed state lags behind what the leader knows, or return "".
@@ -354,41 +306,118 @@ class ClusterView:
             return ""
         return f"not recoverable: the disks of {', '.join(gone)} are lost or damaged"
 
-    def find_members_without_manager(self) -> list[str]:
-        """Return the Raft members whose simulated daemon is up, but runs no manager."""
-        nodes = {name: self.find_simulated_node(name) for name in self.members}
-        return [name for name, node in nodes.items() if node is not None and node.manager is None]
+    @property
+    def committed_lost(self) -> int:
+        """Number of committed log entries that were found to be lost."""
+        assert self._monitor is not None, "only the invariants find lost entries"
+        if self.store_erased_at is not None:
+            return self._monitor.raft.committed_count
+        return self._monitor.committed_lost
 
-    def reaches_quorum(self, name: str) -> bool:
-        """Return True if a manager is up and can talk to a quorum."""
-        return self._has_quorum_over(name, self._delivers_messages)
+    @property
+    def store_erased_at(self) -> Instant | None:
+        """The time at which the last manager's disk was erased, or None if one has the Raft log."""
+        truth = self.truth
+        if not truth.lost_disks:
+            return None
+        erased = truth.lost_disks.keys() & truth.disk_lost_at.keys()
+        if not self.members or not erased.issuperset(self.members):
+            return None
+        return max(truth.disk_lost_at[name] for name in self.members)
 
-    def reaches_quorum_without(self, name: str, is_excluded: Callable[[LinkFault], bool]) -> bool:
-        """Return True if a manager has a quorum even without the links with certain faults."""
+    @property
+    def logs_diverged_at(self) -> Instant | None:
+        """The time from which the managers are known to disagree on the committed log, or None."""
+        return None if self._monitor is None else self._monitor.logs_diverged_at
 
-        def is_usable(source: str, target: str) -> bool:
-            fault = self._world.get_link_condition(source, target, "raft").fault
-            return self._delivers_messages(source, target) and not is_excluded(fault)
+    # ── services ─────────────────────────────────────────────────────────────────────────────
 
-        return self._has_quorum_over(name, is_usable)
+    def count_running_containers(self, service: ServiceFacts) -> int:
+        """Count a service's healthy containers, excluding those that the leader cannot control.
 
-    def _has_quorum_over(self, name: str, is_usable: Callable[[str, str], bool]) -> bool:
-        members = self.members
-        up = [member for member in members if self.truth.is_functioning_manager(member)]
-        if name not in up:
+        This excludes containers on removed nodes, and on nodes that are marked down and can't reach
+        the leader. A node that has reconnected but is not ready yet counts, because it may still
+        run surplus containers.
+        """
+        count = self.truth.healthy.get(service.name, 0)
+        for name in self.committed.removed:
+            count -= self.truth.count_healthy_on_node(service.name, name)
+        for facts in self.committed.not_ready.values():
+            if facts.is_down and not self.can_reach_leader(facts.node.name):
+                count -= self.truth.count_healthy_on_node(service.name, facts.node.name)
+        return count
+
+    def is_settled(self, service: ServiceFacts) -> bool:
+        """Return True if a service has converged in both the Raft store and its containers."""
+        if self.is_one_shot(service):
+            return self.has_completed(service)
+        return (
+            service.settled
+            and self.count_running_containers(service) == (0 if service.is_job else service.desired)
+            and not self.committed.find_nodes_missing_task(service)
+        )
+
+    def is_one_shot(self, service: ServiceFacts) -> bool:
+        """Return True if a service is listed under `one_shot`, and isn't a job."""
+        return service.name in self._world.images.one_shot and not service.is_job
+
+    def has_completed(self, service: ServiceFacts) -> bool:
+        """Return True if each slot's newest task has exited with 0, and won't be restarted."""
+        if service.wanted or service.unsettled or service.updating:
             return False
-        peers = [peer for peer in up if peer != name]
-        reachable = 1 + sum(is_usable(name, peer) and is_usable(peer, name) for peer in peers)
-        return 2 * reachable > len(members)
+        newest = [tasks[-1] for tasks in self.committed.list_slots(service)]
+        return len(newest) >= self.committed.count_slots(service) and all(
+            task.status.state is TaskState.COMPLETE and service.is_current(task) for task in newest
+        )
 
-    def choose_manager(self) -> str:
-        """Return a manager to send a command to, preferably one that is up and has a quorum."""
+    def find_undetected_losses(self, services: Iterable[ServiceFacts]) -> list[str]:
+        """Return the lost nodes whose tasks of these services Swarm still counts as running.
+
+        A node is lost if its dockerd is down or paused, or if its heartbeats can't reach the
+        leader. Swarm notices that only when they time out.
+        """
+        truth, known = self.truth, self.committed.nodes
+        if not (self._world.has_network_faults or truth.down or truth.paused):
+            return []
         members = self.members
-        live = [name for name in members if self.truth.is_up(name)]
-        with_quorum = [name for name in live if self.reaches_quorum(name)]
-        sound = [name for name in live if name not in self.truth.failed]
-        return next(iter(with_quorum or sound or live or members))
+        connected = [name for name in members if self.can_reach_leader(name)]
 
-    def has_working_leader(self) -> bool:
-        """Return True if a leader is up and reaches a quorum of the managers."""
-        return self.reaches_quorum(self.truth.leader)
+        def sends_heartbeats(name: str) -> bool:
+            if name in members:
+                return name in connected
+            # Any manager forwards a worker's heartbeats, which count even if the reply is held.
+            return truth.is_up(name) and any(
+                self._delivers_messages(name, manager) for manager in connected
+            )
+
+        ids = dict.fromkeys(id for service in services for id in service.per_node)
+        names = [known[id].node.name for id in ids if id in known and not known[id].is_down]
+        return [name for name in names if not sends_heartbeats(name)]
+
+    def update_starting_services(self) -> None:
+        """Remove from `starting_services` the services that have finished starting."""
+        for name in tuple(self.starting_services):
+            service = self.committed.services_by_name.get(name)
+            if service is not None and self.truth.serving[name] >= max(service.desired, 1):
+                self.starting_services.remove(name)
+
+    def forecast(self, spec: ServiceSpec) -> Forecast:
+        """Predict the life of a container that a service with this spec would start now."""
+        config = sketch_container(spec)
+        return forecast_container(config, self._world.registry.get_container_behaviour(config))
+
+    def awaits_server(self, container: Container) -> bool:
+        """Return True if a running container doesn't listen, although it will start a server."""
+        service = self.committed.services_by_name.get(container.service)
+        if container.listening or service is None:
+            return False
+        return self.forecast(service.service.spec).is_server
+
+    def writes_to_local_disk(self, service: str, task: str) -> bool:
+        """Return True if a service has `state: volume`, unless all of its task's data is remote."""
+        if self.applications.get(service, Application()).state != "volume":
+            return False
+        facts = self.committed.services_by_name.get(service)
+        found = None if facts is None else facts.tasks.get(task)
+        storage = () if found is None else self.data.build_writer(found).storage
+        return not storage or any(entry.directory.location.scope != "swarm" for entry in storage)

@@ -1,4 +1,9 @@
-"""Collects the remarks on a run from one list of functions."""
+"""Collects the remarks on a run from one list of functions, `SOURCES`.
+
+unmet premise   a part of the scenario didn't happen, such as a fault; the run can't pass
+note            something that the user should know before trusting the verdict
+assumption      a default value that the run relied on
+"""
 
 from __future__ import annotations
 
@@ -17,8 +22,10 @@ def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:
     """Yield the parts of the scenario that haven't happened so far, such as failed events."""
     if not run.has_begun:
         return
-    scenario, simulation, view = run.scenario, run.simulation, run.simulation.view
-    failures, checkers = simulation.find_failed_events(run.end), simulation.expectations.checkers
+    scenario = run.scenario
+    view = run.simulation.view
+    failures = run.simulation.find_failed_events(run.end)
+    checkers = run.simulation.expectations.checkers
     yield from find_unintended_failures(failures, scenario, checkers, run.world.trace)
     if scenario.nemesis is not None and view.event_times.began is None:
         yield UnmetPremise("nemesis", "trigger", "the run ended before fault injection began")
@@ -26,11 +33,12 @@ def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:
         message = f"not settled after {format_span(GOSSIP_PATIENCE)}, when the scenario began"
         yield UnmetPremise("gossip", "gossip", f"{message}: {run.unsettled_gossip}")
     if scenario.expect:  # The invariants hold under any assumption.
-        inferred, reached, real = simulation.inferred, run.usage.reached, run.real_images
-        yield from contradictions.find_doubtful_assumptions(scenario, inferred, reached, real)
+        yield from contradictions.find_doubtful_assumptions(
+            scenario, run.simulation.inferred, run.usage.reached, run.real_images
+        )
         yield from contradictions.find_foreign_constraints(scenario, view)
         yield from contradictions.find_nodes_without_address(view)
-        yield from contradictions.find_contradicted_checks(scenario, view, real)
+        yield from contradictions.find_contradicted_checks(scenario, view, run.real_images)
 
 
 def _report_unmet_premises(run: RunFacts) -> Iterator[Remark]:

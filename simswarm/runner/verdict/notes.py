@@ -37,7 +37,7 @@ def report_event_problems(run: RunFacts) -> Iterator[Remark]:
 
 def report_limits_of_copy(run: RunFacts) -> Iterator[Remark]:
     """Yield a note for each change whose effect the copy of a real swarm can't know."""
-    for message in dict.fromkeys(run.simulation.copy.warnings):
+    for message in dict.fromkeys(run.simulation.copied_swarm.warnings):
         yield Remark("copy", "note", message)
 
 

@@ -1,4 +1,8 @@
-"""The top-level `Scenario` model: the content of a scenario file, with defaults filled in."""
+"""The top-level `Scenario` model: the content of a scenario file, with defaults filled in.
+
+Begin with the class `Scenario`. The classes before it are its smallest sections; the others, such
+as `Cluster` and `Event`, have modules of their own. `scenario/loading/` reads and validates a file.
+"""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -195,7 +195,7 @@ async def _update_service(request: SwarmRequest) -> JsonObject:
     if not update.rollback:
         await _store_submitted_spec(request, updated.service, body)
     if isinstance(request, ApiRequest):
-        pending_warnings = request.session.runner.simulation.copy.warnings
+        pending_warnings = request.session.runner.simulation.copied_swarm.warnings
         warnings += [f"simswarm: {text}" for text in pending_warnings]
         pending_warnings.clear()
     return {"Warnings": warnings or None}

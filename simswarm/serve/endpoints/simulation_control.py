@@ -16,8 +16,8 @@ from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.files.yamltext import Document
-from simswarm.runner.runner import NotConverged
-from simswarm.runner.simulation import depends_on_gossip
+from simswarm.runner.implied_settings import depends_on_gossip
+from simswarm.runner.interactive import NotConverged
 from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, actions
@@ -40,7 +40,7 @@ def list_violations(session: Session) -> list[str]:
     """Describe every violation of an invariant in the session so far."""
     return [
         f"{invariant.name}: {violation}"
-        for invariant in session.runner.invariants
+        for invariant in session.runner.simulation.invariants
         for violation in invariant.violations
     ]
 

@@ -159,7 +159,7 @@ class Node:
         if self._halted:
             return []
         self._stepping = True
-        _HANDLERS[type(input)](self, input)
+        _HANDLERS[type(input)](self, input)  # One of the methods below; the table ends the file.
         if not self.is_stopping:
             self.lifecycle.on_step_end()
         elif not self._halted and (self.agent is None or self.agent.has_left):

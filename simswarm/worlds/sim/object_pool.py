@@ -8,7 +8,7 @@ Invariants:
         or built itself. So no decoding is skipped, and a run is the same with and without the pool.
     I2. A pool belongs to one world, and holds a bounded number of objects.
 
-`runner/runner.py` decides whether a world uses the pool.
+`runner/stepper.py` decides whether a world uses the pool.
 """
 
 from __future__ import annotations

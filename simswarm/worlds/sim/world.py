@@ -7,8 +7,10 @@
     world.crash("m1", "unsynced")
 
 The swarm starts before t = 0: its trace records are buffered until `mark_origin`, and then get
-negative times.
-Kernel time begins at 0, when every clock shows 2026-01-01T00:00:00Z.
+negative times. Kernel time begins at 0, when every clock shows 2026-01-01T00:00:00Z.
+
+The base class `World` (`worlds/world.py`) has what all worlds share, such as partitions and the
+trace. Each machine is a `Host` (`driver.py`), which passes inputs to its `Node`.
 
 Invariants:
     I1. A run depends only on the seed and on the calls made here with their times. Running in
@@ -39,7 +41,7 @@ from simswarm.worlds.sim.calls import Calls, ResponseDecoder
 from simswarm.worlds.sim.digest import Digest, StepRecord
 from simswarm.worlds.sim.distributions import MILLION, Distribution, format_distribution, sampler
 from simswarm.worlds.sim.driver import Boot, Host, Observer, WorldServices
-from simswarm.worlds.sim.external_cas import SimulatedCAs
+from simswarm.worlds.sim.external_cas import CALookup, SimulatedCAs
 from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.log_tap import LogTap
@@ -104,23 +106,29 @@ class SimulatedWorld(World):
         self.seed = seed
         self.level = level
         self.profile = profile or lan()
-        env, entropy = SimEnvironment(), Entropy(seed)
         self.object_pool = ObjectPool()
         """The pool of shared objects. Enable it to save memory in a large swarm."""
-        self._runs_swarm = boot is None
-        boot = boot or partial(Node.boot, share=self.object_pool.share)
-        shared = self._shared = WorldServices(env, entropy, boot)
         self.folders: Mapping[str, tuple[str, ...]] = {}
         """The configured directories of each machine. Set this before adding machines."""
+        self._runs_swarm = boot is None
+        """False if the nodes run another program than Swarm, such as Raft alone in a hunt."""
         self._new_program: Callable[[str, Container], Program] | None = None
+        self._timings: dict[str, _Timing] = {}
+
+        # The services that all machines share
+        env = SimEnvironment()
+        entropy = Entropy(seed)
+        boot = boot or partial(Node.boot, share=self.object_pool.share)
+        self.external_cas = SimulatedCAs(env, entropy)
+        """External certificate authorities."""
+        self._shared = shared = WorldServices(env, entropy, boot)
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
         shared.fault_log = FaultLog(shared.recorder.record)
-        self._timings: dict[str, _Timing] = {}
-        shared.calls = calls = Calls(env, decode_response)
-        self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
-        """External certificate authorities."""
+        shared.calls = Calls(env, decode_response)
+        shared.https_servers = self.external_cas
         shared.network = Network(env, entropy, self.profile, needs_acks=needs_acks)
+
         self.message_tap: MessageTap | None = None
         """Records messages at level full."""
         if level == "full":
@@ -133,7 +141,7 @@ class SimulatedWorld(World):
             _recorder=shared.recorder,
             _fault_log=shared.fault_log,
             _faults=shared.network.faults,
-            _calls=calls,
+            _calls=shared.calls,
             _digest=shared.digest,
         )
 
@@ -348,6 +356,10 @@ class SimulatedWorld(World):
     def install_secret_driver(self, name: str, driver: SecretDriver) -> None:
         """Install or change a secret driver on all machines."""
         self._shared.plugins.secrets[name] = driver
+
+    def use_external_cas(self, lookup: CALookup) -> None:
+        """Set the function that finds the certificate authority of a host outside the swarm."""
+        self.external_cas.fallback = lookup
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
         """Make a task's container exit. Return False if it isn't running on this node."""

@@ -4,6 +4,8 @@ An audit saves that time. But its experiments are unusual scenarios, which may r
 simulator.
 """
 
+from dataclasses import replace
+
 import pytest
 
 from simswarm.analysis.audit.experiments import observation
@@ -11,8 +13,8 @@ from simswarm.runner.runner import ScenarioRunner
 
 
 class CheckedRunner(ScenarioRunner):
-    def __init__(self, scenario, **options):
-        super().__init__(scenario, **options | {"checks_invariants": True})
+    def __init__(self, scenario, options):
+        super().__init__(scenario, replace(options, checks_invariants=True))
 
     def finish(self, *arguments, **options):
         run = super().finish(*arguments, **options)

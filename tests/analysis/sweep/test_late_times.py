@@ -9,6 +9,7 @@ from simswarm.analysis.sweep.sweep import plan, sample
 from simswarm.live.validate.formatting import format_simulated_cell
 from simswarm.live.validate.prediction import evaluate_predictions
 from simswarm.live.validate.runs import simulate_in_process
+from simswarm.runner.measuring import run_until_measured
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
@@ -85,7 +86,7 @@ def test_the_downtime_of_a_flow_is_censored_while_its_requests_fail(until, colum
 
 
 def test_the_extension_is_limited():
-    run = ScenarioRunner(load_scenario(SLOW_PULL)).run_until_measured(["converged"], 80 * SECOND)
+    run = run_until_measured(ScenarioRunner(load_scenario(SLOW_PULL)), ["converged"], 80 * SECOND)
     assert measure(run.result, "converged") == (None, 75)
 
 

@@ -24,7 +24,7 @@ class FixedContext:
         self.variables = dict(variables or {})
         self.now = 1_767_225_600 * SECOND
         self.local_networks: LocalNetworks = {}
-        self.addresses = NodeAddresses(lambda: ("m1",))
+        self.addresses = NodeAddresses(lambda: ("m1",), hostnames={})
         self.files = dict(files or {})
 
     has_swarm = False

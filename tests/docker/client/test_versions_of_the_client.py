@@ -73,4 +73,6 @@ def test_a_missing_env_file_is_named_before_another_mistake():
 )
 def test_a_run_says_that_the_gossip_of_29_is_that_of_28(engine, gossip, is_said):
     swarm = simswarm.Cluster(1, 0, engine=engine, gossip=gossip)
-    assert ("gossip-version" in [remark.code for remark in swarm._runner.list_remarks()]) == is_said
+    assert (
+        "gossip-version" in [remark.code for remark in swarm._runner.results.list_remarks()]
+    ) == is_said

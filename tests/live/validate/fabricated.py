@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.live.validate.runs import RealRun, read_real_run
+from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
@@ -42,7 +43,7 @@ def posing(
 ) -> Run:
     """Simulate a run with other settings, and give it the result and scenario of a real one."""
     conditions = {"cluster.gossip": True, f"{OF_IMAGE}.pull": "0s"}
-    run = play(load_scenario(text, conditions | (settings or {})), seed=seed)
+    run = play(load_scenario(text, conditions | (settings or {})), RunOptions(seed=seed))
     run.scenario = load_scenario(text)
     run.result["live"] = {"engine": "docker", "kind": kind, "engine_version": "20.10.24", **live}
     return run

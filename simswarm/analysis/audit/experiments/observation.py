@@ -17,7 +17,9 @@ from simswarm.analysis.audit.experiments.oom_kills import OomKill, list_oom_kill
 from simswarm.analysis.audit.experiments.work_limit import check_work_limit, describe_time_limit
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.data_kept import DataKeptChecker
-from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
+from simswarm.runner.options import RunOptions
+from simswarm.runner.run_length import WorkLimitExceeded
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.dependencies import find_broken_dependency, find_unmet_needs
 from simswarm.runner.state.ground_truth import runs_image
@@ -151,11 +153,12 @@ def observe(job: Job) -> Observation:
     scenario = load_locked(job.scenario)
     for attempt in range(_ATTEMPTS):
         runner = ScenarioRunner(
-            scenario, seed=scenario.seed + attempt, digest=False, checks_invariants=False
+            scenario,
+            RunOptions(seed=scenario.seed + attempt, digest=False, checks_invariants=False),
         )
         observer = _Observer(job, runner)
         observer.run()
-        has_stale_gossip = scenario.traffic and runner.begin_failure and observer.is_conclusive
+        has_stale_gossip = scenario.traffic and not observer.has_begun and observer.is_conclusive
         if not (has_stale_gossip or observer.has_missed_drain):
             break
     return observer.build_observation()
@@ -179,6 +182,7 @@ class _Observer:
         self._incomplete_reason = ""
         self._oom_kills_at_start = 0
         self._first_oom_kill_at: Instant | None = None
+        self.has_begun = False
         self.is_conclusive = True
         self.has_missed_drain = False
 
@@ -187,10 +191,13 @@ class _Observer:
         try:
             runner.form(lambda _now, _end: check_work_limit(runner, TIME_LIMIT))
         except WorkLimitExceeded as limit:
-            runner.begin_failure, self.is_conclusive = str(limit), False
-        if runner.begin_failure:
-            self._incomplete_reason = runner.begin_failure
+            self._incomplete_reason = str(limit)
+            self.is_conclusive = False
             return
+        if runner.startup.failure:
+            self._incomplete_reason = runner.startup.failure
+            return
+        self.has_begun = True
         self._oom_kills_at_start = len(self._view.truth.oom_kills)
         try:
             self._run_until_stable()
@@ -216,7 +223,7 @@ class _Observer:
         if runner.simulation.actions.patches.failures:
             return None  # Already reported; the checks determine why the maintenance stopped.
         is_short = any(name in find_unready_services(self._view) for name in self._job.services)
-        for premise in runner.find_unmet_premises():
+        for premise in runner.results.find_unmet_premises():
             event = None if premise.event is None else runner.scenario.events[premise.event]
             # Once Swarm has stopped restarting a task, a repeated exit finds no container.
             is_repeated_exit = event is not None and event.verb == "container" and event.id != FAULT
@@ -247,7 +254,7 @@ class _Observer:
             if patches.failures:
                 self._incomplete_reason = patches.failures[0]
                 return
-            if fault_at is None or now <= runner.known_end + STEP:
+            if fault_at is None or now <= runner.length.known_end + STEP:
                 changed_at = updated_at = now
                 continue
             if containers != before:
@@ -357,7 +364,7 @@ class _Observer:
             end=runner.end,
             services={} if missing else self._measure_effects(outcomes, fault_at),
             leader=leader,
-            has_begun=not runner.begin_failure,
+            has_begun=self.has_begun,
             incomplete_reason=self._incomplete_reason,
             is_conclusive=self.is_conclusive,
             refusal=next(iter(view.action_results.not_deployed.values()), ""),

@@ -5,7 +5,8 @@ The limits count simulated time and steps, not real time, so a result doesn't de
 
 from __future__ import annotations
 
-from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
+from simswarm.runner.run_length import WorkLimitExceeded
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.time import Duration, format_duration
 
 STEPS_ON_SMALL_CLUSTER = 200_000
@@ -34,7 +35,7 @@ def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -
             f"the simulation reached its limit of {max_steps:,} steps; "
             "try fewer replicas, shorter waits or a longer restart delay"
         )
-    if max_time is not None and max(world.t, runner.known_end) > max_time:
+    if max_time is not None and max(world.t, runner.length.known_end) > max_time:
         raise WorkLimitExceeded(describe_time_limit(max_time))
 
 

@@ -49,7 +49,7 @@ from simswarm.analysis.audit.inputs.untrusted import build_file_allowlist, read_
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
-from simswarm.runner.runner import require_spread, require_supported_scenario
+from simswarm.runner.support import require_spread, require_supported_scenario
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.grammar.targets import (
     Group,

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from simswarm.report.viewer import build_swarm_page
 from simswarm.report.viewer.recording import Recording
+from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import Instant
@@ -23,7 +24,7 @@ class Replay(NamedTuple):
 
 def replay_finding(scenario: str, fault_at: Instant, path: Path | None) -> Replay:
     """Run the scenario of a finding, which was saved at `path` unless that is None."""
-    run = play(load_locked(scenario), views=True, digest=False)
+    run = play(load_locked(scenario), RunOptions(keeps_summaries=True, digest=False))
     run.command = "simswarm audit STACK --out DIR"
     if path is not None:
         run.command = f"simswarm run {shlex.quote(str(path))}"

@@ -1,0 +1,65 @@
+"""Adapts the phase before t = 0 (`runner/startup.py`) to a live swarm."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from simswarm.live.supervisor.real_time import RealTimeWorld
+from simswarm.runner.initial_stacks import InitialStacks
+from simswarm.runner.simulation import Simulation
+from simswarm.runner.startup import Startup
+from simswarm.runner.stepper import Progress, Stepper
+from simswarm.swarm.base.time import Duration
+
+if TYPE_CHECKING:
+    from simswarm.live.traffic import LiveTraffic
+
+
+class RealTimeStartup(Startup):
+    """The phase of a live run before its timeline begins."""
+
+    def __init__(
+        self,
+        simulation: Simulation,
+        stacks: InitialStacks,
+        stepper: Stepper,
+        *,
+        world: RealTimeWorld,
+        traffic: LiveTraffic | None,
+        on_origin_moved: Callable[[Duration], None],
+    ) -> None:
+        """Prepare the phase.
+
+        Args:
+            simulation: The simulation of the run.
+            stacks: The stacks to deploy.
+            stepper: Advances the run.
+            world: The world of `simulation`.
+            traffic: The traffic of `simulation`, or None if the nodes run without containers.
+            on_origin_moved: Receives the delay by which `begin: converged` has moved t = 0.
+        """
+        super().__init__(simulation, stacks, stepper)
+        self._live = world
+        self._traffic = traffic
+        self._on_origin_moved = on_origin_moved
+
+    def _desynchronise_timers(self) -> None:
+        """Skip adding timer jitter, because real timers never start at exactly the same time."""
+
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
+        return None if self._traffic is None else self._traffic.wait_for_gossip()
+
+    def _install_external_services(self) -> None:
+        """Install nothing: live nodes call real CAs, and `support.py` refuses simulated plugins."""
+
+    def _prepare_time_origin(self) -> None:
+        """Sync the disks, because the state at t = 0 stands for a swarm that has long been up."""
+        self._live.sync_disks()
+
+    def wait_until_ready(self, progress: Progress | None = None) -> None:
+        """Wait until the stacks are ready, and report how far that has moved t = 0."""
+        origin = self._live.origin
+        super().wait_until_ready(progress)
+        if not self.failure:
+            self._on_origin_moved(self._live.origin - origin)

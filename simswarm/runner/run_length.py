@@ -1,0 +1,100 @@
+"""Decides how long a run lasts.
+
+A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
+continues until the swarm has converged, for 60 s at most. After either end it waits for the
+requests that were sent in the window of an expectation; no event fires in that time.
+
+Invariants:
+    I1. The end of a run depends only on the scenario and its events, never on the machine, or on
+        the steps in which a caller has advanced the run.
+
+A sweep may extend a run further (`measuring.py`).
+"""
+
+from __future__ import annotations
+
+from simswarm.runner.simulation import Simulation
+from simswarm.runner.state.waiting import PATIENCE
+from simswarm.scenario.grammar.durations import LONGEST_RUN
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration
+
+SLICE: Duration = SECOND
+"""The interval at which a run without `until` may end."""
+GRACE: Duration = 60 * SECOND
+"""The maximum time that a run without `until` continues after its last event."""
+LONGEST_IMPLIED_RUN: Duration = 7 * 24 * HOUR
+"""The maximum length of a run without `until`, so that a mistyped duration is an error."""
+
+
+class RunLength:
+    """The end of one run. All times are nanoseconds since t = 0."""
+
+    def __init__(self, simulation: Simulation, until: Instant | None) -> None:
+        self._simulation = simulation
+        self.until = until
+        """The fixed end, or None if the end depends on what happens in the run."""
+        self.timeline_end: Instant | None = None
+        """The end of the scenario, before any wait for requests; None until the run has ended."""
+
+    @property
+    def known_end(self) -> Instant:
+        """The earliest time at which the run can end, given what is scheduled so far."""
+        if self.until is not None:
+            return self.until
+        simulation = self._simulation
+        return max(
+            simulation.timeline.get_required_end_time(),
+            simulation.expectations.get_required_end_time(),
+            simulation.actions.patches.get_required_end_time(),
+            simulation.actions.boots.last_end,
+        )
+
+    def should_end(self, now: Instant, known_end: Instant) -> bool:
+        """Return True if the scenario should end now."""
+        if self.until is not None:
+            return now >= self.until
+        if now < known_end or now % SLICE:  # Only a complete slice ends a run (I1).
+            return False
+        simulation = self._simulation
+        extension = simulation.expectations.get_extra_run_time()
+        if now >= known_end + GRACE + (extension or 0):
+            return True
+        if now - known_end < simulation.convergence.monitor:
+            return False  # The last event needs time to take effect.
+        is_converged = simulation.convergence.is_stable(now) and not simulation.clients.open
+        return is_converged and extension is None
+
+    def require_plausible_end(self, now: Instant, known_end: Instant) -> None:
+        """Raise `WorkLimitExceeded` if a run without `until` would last for more than a week."""
+        if self.until is None and now >= PATIENCE:  # A distant deadline may be met early.
+            hint = "shorten the times of its events and expectations, or set `until`"
+            require_end_within_limit(max(known_end, now), LONGEST_IMPLIED_RUN, hint)
+
+    def should_await_requests(self, now: Instant) -> bool:
+        """Return True if the scenario has ended, but an expectation still needs a response."""
+        end = self.timeline_end
+        if end is None or not self._simulation.expectations.is_awaiting_requests(end):
+            return False
+        flows = self._simulation.scenario.traffic
+        longest_request = max(flow.timeout * (flow.retries + 1) for flow in flows)
+        return now < end + longest_request + GRACE
+
+
+class WorkLimitExceeded(ScenarioError):
+    """A run was stopped before its result was known."""
+
+
+def require_end_within_limit(
+    end: Instant, limit: Duration = LONGEST_RUN, hint: str = "choose an earlier end"
+) -> None:
+    """Check that a run ends within a limit. Both times are in nanoseconds.
+
+    Raises:
+        WorkLimitExceeded: the run is longer.
+    """
+    if end > limit:
+        raise WorkLimitExceeded(
+            f"expected at most {format_duration(limit)} of simulated time, but this run needs "
+            f"up to {format_duration(end)}: {hint}"
+        )
