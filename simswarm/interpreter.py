@@ -45,11 +45,14 @@ def safe_multiprocessing() -> Iterator[None]:
     from multiprocessing import util
 
     with _starting:
-        functions, name = vars(util), "_args_from_interpreter_flags"
-        get_flags, path = functions[name], sys.path
+        functions = vars(util)
+        name = "_args_from_interpreter_flags"
+        get_flags = functions[name]
+        path = sys.path
         try:
             functions[name] = lambda: [*get_flags(), _SAFE_PATH_FLAG]
             sys.path = child_import_path()
             yield
         finally:
-            functions[name], sys.path = get_flags, path
+            functions[name] = get_flags
+            sys.path = path

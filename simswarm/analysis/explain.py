@@ -89,7 +89,8 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
     latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
-    node, containers = str(last.get("assigned") or ""), runner.state.truth.containers
+    node = str(last.get("assigned") or "")
+    containers = runner.state.truth.containers
     return Explanation(
         name=name,
         id=path.id,

@@ -155,7 +155,8 @@ class GossipMonitor:
     ) -> None:
         members = node.agent.members.members
         after = {name: (member.incarnation, member.state) for name, member in members.items()}
-        parts, kinds = received_message.parts, received_message.kinds
+        parts = received_message.parts
+        kinds = received_message.kinds
         if not kinds.isdisjoint(_MEMBER_UPDATES):
             updates = [part for part in parts if isinstance(part, _MEMBER_UPDATES)]
             for message in updates:
@@ -288,7 +289,8 @@ class GossipMonitor:
                 self._check_rule(
                     TOMBSTONES, holds, text, node.name, entry_key, entry.remaining // SECOND
                 )
-        node.entries, node.networks = dict(db.entries), networks
+        node.entries = dict(db.entries)
+        node.networks = networks
 
     def _check_entry_change(
         self, node: _TrackedNode, entry_key: Key, entry: Entry, event: TableEvent | None

@@ -220,13 +220,15 @@ class Monitor:
 
     def _start_tracking_manager(self, host: Host, effects: list[Effect]) -> None:
         """Start tracking a node's manager, if one has just started."""
-        node, manager = host.node, self.commits.attach(host)
+        node = host.node
+        manager = self.commits.attach(host)
         if manager is None or self._is_stopped or self.durability.stopped:
             return
         assert isinstance(node, Node)
         replica = manager.replica
         raft = replica.consensus.raw.raft
-        name, wal = self.get_member_name(host.name, raft.id), replica.consensus.wal
+        name = self.get_member_name(host.name, raft.id)
+        wal = replica.consensus.wal
         try:
             records = replica.consensus.recovered
             heads = decode_record_headers(records)
@@ -334,7 +336,8 @@ class Monitor:
             self._check_allocator_leaks(member.name, member.manager)
 
     def _check_raft_member(self, host: Host, member: _TrackedManager) -> None:
-        log, raft = member.log, member.raft
+        log = member.log
+        raft = member.raft
         if member.leads is not (raft.role is Role.LEADER):
             self._on_leadership_change(member, host.name)
         if member.wal.is_deferring:
@@ -389,7 +392,8 @@ class Monitor:
 
         The other managers are ignored until they join the new group.
         """
-        host, index = record.node, record.get("index", 0)
+        host = record.node
+        index = record.get("index", 0)
         for other in tuple(self._members):
             if other != host:
                 self._stop_tracking_manager(other)

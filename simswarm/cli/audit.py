@@ -194,7 +194,8 @@ def audit(
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.parallel.executor import open_workers
 
-    start_time, nodes = time.monotonic(), dict[str, str]()
+    start_time = time.monotonic()
+    nodes = dict[str, str]()
     arguments = [_parse_stack_argument(text) for text in stacks or ()]
     if from_swarm:
         _refuse_second_cluster(on, node_count)
@@ -312,7 +313,8 @@ def _parse_stack_argument(text: str) -> StackArgument:
         return StackArgument((path,))
     name, _, files = text.partition("=")
     if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
-        name, files = "", text
+        name = ""
+        files = text
     return StackArgument(split_file_list(files), name)
 
 
@@ -383,7 +385,8 @@ def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
     from simswarm.analysis.audit.output.saving import require_replaceable
 
-    folder, save = outputs.folder, outputs.page
+    folder = outputs.folder
+    save = outputs.page
     overrides = [file.path for file in outputs.overrides]
     for fix in (*overrides, None):
         check_outputs({"--fix": fix, "--save": save}, folder.parent)

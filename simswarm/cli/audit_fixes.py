@@ -77,7 +77,8 @@ def write_override_files(
     Raises:
         FailedPrecondition: A file would lose a setting that protects data; none is written then.
     """
-    changes, earlier = report.changes, [file.read_earlier() for file in files]
+    changes = report.changes
+    earlier = [file.read_earlier() for file in files]
     for override in earlier:
         override.require_data_protection_kept(audit_input, changes)
     for file, override in zip(files, earlier, strict=True):

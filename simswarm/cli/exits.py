@@ -34,7 +34,14 @@ from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
 
-OK, FAILED, USAGE, UNDECIDED, BUG, NOT_DETERMINISTIC, LIVE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 6, 130
+OK = 0
+FAILED = 1
+USAGE = 2
+UNDECIDED = 3
+BUG = 4
+NOT_DETERMINISTIC = 5
+LIVE = 6
+INTERRUPTED = 130
 VERDICTS = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
 
 P = ParamSpec("P")

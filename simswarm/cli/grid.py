@@ -73,7 +73,9 @@ def _omit_function(grid: dict[str, list[str]], scenario: Scenario) -> dict[str, 
 
 def _split_values(text: str) -> list[str]:
     """Split at the commas outside of quotes and brackets: `m1,[m1,m2]` has two values."""
-    values, start, depth = [], 0, 0
+    values = []
+    start = 0
+    depth = 0
     for match in _PUNCTUATION.finditer(text):
         if match[0] in ("[", "{"):
             depth += 1
@@ -98,7 +100,8 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
     from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
 
     check_run_count(grid, seed_count=1)
-    text, folder = format_locked_scenario(scenario), Path()
+    text = format_locked_scenario(scenario)
+    folder = Path()
     try:
         parsed = {
             path: [parse_setting(f"{path}={value}")[1] for value in values]

@@ -539,7 +539,8 @@ def _encode_search(search: Search) -> dict[str, Any]:
 @contextmanager
 def _show_progress(search: Search) -> Iterator[Callable[[Totals], None]]:
     """Show the number of finished runs and their rate. Yield a callback that takes new totals."""
-    initial_runs, simulated = search.totals.runs, search.totals.simulated
+    initial_runs = search.totals.runs
+    simulated = search.totals.simulated
     start_time = time.monotonic()
 
     def add(totals: Totals) -> None:

@@ -115,11 +115,13 @@ def init(
         stack = _resolve_stack_files(source)
     else:
         stack = [] if from_swarm else _find_stack_file(folder)
-    notes, options = list[str](), ""
+    notes = list[str]()
+    options = ""
     if stack:
         out = out or folder / SCENARIO
         text, options = _generate_scenario(stack, out.parent, env, env_file)
-        folder, files = out.parent, {out.name: text}
+        folder = out.parent
+        files = {out.name: text}
         notes = ["everything except the stack is an assumption: review the file and correct it"]
     elif out or env or env_file:
         raise InvalidUsage("--out, --env and --env-file need a stack file: simswarm init STACK")
@@ -165,7 +167,8 @@ def _generate_swarm_description(
 
     snapshot = read_running_swarm(context)
     copy = SwarmCopy(snapshot, with_env=with_env, with_configs=with_configs)
-    files, notes = copy.files(), list(copy.notes)
+    files = copy.files()
+    notes = list(copy.notes)
     if snapshot.secrets:
         notes.append("secrets can't be read: a deploy to the copy assumes that they are unchanged")
     shown = {"variables": with_env, "configs": with_configs}

@@ -264,7 +264,8 @@ def _add_directory_to_import_path(file: Path) -> Iterator[None]:
     importlib.import_module("simswarm.lab.search")
     with suppress(MissingExtra, ImportError):  # Only `lab.Process` needs greenlet and POSIX.
         importlib.import_module("simswarm.lab.process.program")
-    original, sys.path = sys.path, [str(file.parent.absolute()), *sys.path]
+    original = sys.path
+    sys.path = [str(file.parent.absolute()), *sys.path]
     try:
         yield
     finally:
@@ -306,7 +307,8 @@ def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, na
     for finding, source in zip(report.findings, tests, strict=True):
         test_source = header + (imports + source if name else source)
         stem = _choose_file_stem(out, f"{name or file.stem}_{finding.name}", test_source)
-        page, test = out / f"{stem}.html", out / f"test_{stem}.py"
+        page = out / f"{stem}.html"
+        test = out / f"test_{stem}.py"
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
         fields |= {"message": finding.outcome.message, "page": None, "test": None}
         with OptionalOutput("pages and tests"):
@@ -328,7 +330,8 @@ def _choose_file_stem(out: Path, name: str, test_source: str) -> str:
 
     A number is added to `name` until it is unused, or its saved test is the same as this one.
     """
-    stem, number = name, 1
+    stem = name
+    number = 1
     while os.path.exists(out / f"test_{stem}.py") or os.path.exists(out / f"{stem}.html"):
         with suppress(OSError), protecting_inputs():
             saved = read_file(out / f"test_{stem}.py", LONGEST_LINE)

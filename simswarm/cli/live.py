@@ -302,7 +302,8 @@ def check_before_run(
 
     reading = _read_live_scenario(file, settings, strategy)
     has_image = _make_image_lookup(reading.scenario, options, folder)
-    scenario, problems = reading.scenario, check_live_support(reading, options, has_image)
+    scenario = reading.scenario
+    problems = check_live_support(reading, options, has_image)
     if options.kind != "docker" or any(problem.is_error for problem in problems):
         return scenario, problems
     # Probing the machines starts containers, so it is done only if the answer matters.
@@ -558,7 +559,9 @@ class _TraceRecordPrinter:
     """Prints the trace records that match the `--kind` and `--node` filters."""
 
     def __init__(self, kinds: list[str], nodes: list[str], secrets: SwarmSecrets) -> None:
-        self._kinds, self._nodes, self._secrets = kinds, nodes, secrets
+        self._kinds = kinds
+        self._nodes = nodes
+        self._secrets = secrets
 
     def on_record(self, record: Any) -> None:
         """Print a new trace record if it matches the filters."""

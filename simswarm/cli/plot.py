@@ -187,7 +187,8 @@ def _read_table(folder: Path) -> Table:
     notes = _read_notes(folder)
     for row in rows:
         row["notes"] = notes.get((row.get("cell", ""), row.get("seed", "")), [])
-    scenario, warnings = _read_scenario(folder), _read_warnings(folder)
+    scenario = _read_scenario(folder)
+    warnings = _read_warnings(folder)
     return Table(folder.name, tuple(grid), tuple(measures), rows, scenario, warnings)
 
 

@@ -107,7 +107,8 @@ def _compare_with_bundle(opened: Bundle, finished_run: Run) -> int:
     if state.format != "text":
         print_json(result)
     elif is_identical:
-        steps, records = finished_run.result["events"], len(finished_run._records)
+        steps = finished_run.result["events"]
+        records = len(finished_run._records)
         put(f"identical: {steps} steps, {records} trace records, digest {finished_run.digest}")
     else:
         put(f"different: the replay doesn't match {opened.path}")
@@ -185,7 +186,9 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
     from simswarm.runner.seek import replay_until
     from simswarm.runner.traffic.outages import RECOVERED
 
-    scenario, end, records = runner.scenario, runner.end, list(runner.world.trace)
+    scenario = runner.scenario
+    end = runner.end
+    records = list(runner.world.trace)
     if scenario.traffic:
         wait = RECOVERED + max(flow.timeout * (flow.retries + 1) for flow in scenario.traffic)
         later = replay_until(scenario, end + wait, scenario.x_mutant)

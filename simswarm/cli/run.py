@@ -392,7 +392,8 @@ def run_with_progress(
                 shares_objects=not verify,
             ),
         )
-    is_formed, finished_run = False, None
+    is_formed = False
+    finished_run = None
     try:
         with (
             plant_scenario_bug(scenario),
@@ -433,7 +434,8 @@ def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Excepti
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
     from simswarm.runner.results.run import Run
 
-    name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
+    name = f"{scenario.name}-{runner.seed}-bug.swrun"
+    text = f"{type(error).__name__}: {error}"
     # The crashed runner can't build a result, and saving needs only these keys.
     result: Any = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
     records = runner.world.trace

@@ -185,10 +185,12 @@ def print_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) ->
     `fields` come first, followed by `items` as an array under `key`, one item per line.
     """
     state.has_printed_result = True
-    line, comma = _serialize_json(fields | {key: []}).removesuffix("]}"), ""
+    line = _serialize_json(fields | {key: []}).removesuffix("]}")
+    comma = ""
     for item in items:
         put(line + comma)
-        line, comma = f" {_serialize_json(item)}", ","
+        line = f" {_serialize_json(item)}"
+        comma = ","
     put(line + "]}")
 
 

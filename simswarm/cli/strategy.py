@@ -85,5 +85,6 @@ def format_strategy_option(strategy: Strategy) -> list[str]:
     """Return the arguments that pass a strategy again; none unless `--strategy` has loaded it."""
     if not strategy.source:
         return []
-    source, here = Path(strategy.source), Path.cwd()
+    source = Path(strategy.source)
+    here = Path.cwd()
     return ["--strategy", str(source.relative_to(here) if source.is_relative_to(here) else source)]

@@ -57,7 +57,8 @@ def trace(
     Example:
         simswarm trace last --kind 'task.*' --since 20s
     """
-    patterns, nodes = kind or [], node or []
+    patterns = kind or []
+    nodes = node or []
     for pattern in patterns:
         _check_kind(pattern)
     opened = open_bundle(bundle)

@@ -129,7 +129,8 @@ def validate(
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    wanted, chosen = _read_columns(columns), read_seeds(seeds)
+    wanted = _read_columns(columns)
+    chosen = read_seeds(seeds)
     real_options = {"--on": bool(on), "--runs": runs > 1, "--allow-privileges": allow_privileges}
     _refuse_unused_options(real_options, wanted, bundles, calibrate)
     settings = build_overrides(set, env, env_file)
@@ -301,7 +302,8 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
 
 def _choose_calibrated_file_name() -> str:
     """Return an unused file name for the calibrated scenario, such as `measured.yaml`."""
-    name, number = "measured.yaml", 1
+    name = "measured.yaml"
+    number = 1
     while os.path.lexists(name):
         number += 1
         name = f"measured-{number}.yaml"

@@ -76,7 +76,8 @@ def redact_secret_options(
     from simswarm.scenario.model.environment import is_secret
     from simswarm.scenario.text.settings import split_path
 
-    harmless, shown = [], []
+    harmless = []
+    shown = []
     for word in settings or ():
         path, _, value = word.partition("=")
         top, *below = split_path(path)

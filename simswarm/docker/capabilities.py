@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-ALL, RESET = "ALL", "RESET"
+ALL = "ALL"
+RESET = "RESET"
 
 
 def normalize_capabilities(names: Iterable[str]) -> dict[str, None]:
@@ -26,10 +27,8 @@ def initial_capabilities(
     add: Iterable[str], drop: Iterable[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the capabilities that a new service adds and drops. Adding takes precedence."""
-    added, dropped = (
-        effective_capabilities(normalize_capabilities(add)),
-        effective_capabilities(normalize_capabilities(drop)),
-    )
+    added = effective_capabilities(normalize_capabilities(add))
+    dropped = effective_capabilities(normalize_capabilities(drop))
     return (
         tuple(name for name in added if name != RESET),
         tuple(name for name in dropped if name != RESET and name not in added),

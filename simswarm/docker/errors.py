@@ -45,7 +45,8 @@ class Refusal(Exception):
 
     def __init__(self, error: str, output: str = "") -> None:
         super().__init__(error)
-        self.error, self.output = error, output
+        self.error = error
+        self.output = output
 
 
 class NameNotResolved(Refusal):
@@ -56,7 +57,8 @@ class NameNotResolved(Refusal):
 
     def __init__(self, kind: str, name: str, message: str, *, ambiguous: bool = False) -> None:
         super().__init__(FROM_DAEMON + message if ambiguous else f"{NO_SUCH}{kind}: {name}")
-        self.message, self.ambiguous = message, ambiguous
+        self.message = message
+        self.ambiguous = ambiguous
 
     def __str__(self) -> str:
         return self.message

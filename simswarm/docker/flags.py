@@ -253,18 +253,21 @@ class FlagSet:
     ) -> None:
         letters = word[1:]
         while letters:
-            letter, letters = letters[0], letters[1:]
+            letter = letters[0]
+            letters = letters[1:]
             flag = self._by_shorthand.get(letter)
             if flag is None and letter == "h":
                 raise HelpRequested
             if flag is None:
                 raise FlagError(f"unknown shorthand flag: '{letter}' in {word}", word)
             if letters.startswith("="):
-                value, letters = letters[1:], ""
+                value = letters[1:]
+                letters = ""
             elif flag.kind == "switch":
                 value = "true"
             elif letters:
-                value, letters = letters, ""
+                value = letters
+                letters = ""
             elif remaining:
                 value = remaining.pop(0)
             else:

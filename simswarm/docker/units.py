@@ -60,7 +60,9 @@ def format_go_time(text: str) -> str:
 
 def format_human_duration(duration: Duration) -> str:
     """Format an approximate, human-readable duration, such as `About a minute`."""
-    seconds, minutes, hours = duration // SECOND, duration // MINUTE, (duration + HOUR // 2) // HOUR
+    seconds = duration // SECOND
+    minutes = duration // MINUTE
+    hours = (duration + HOUR // 2) // HOUR
     if seconds < 1:
         return "Less than a second"
     if seconds < 60:
@@ -82,9 +84,11 @@ def format_time_ago(text: str, now: Instant) -> str:
 
 def format_size(amount: int) -> str:
     """Format a number of bytes in binary units, with at most four significant digits."""
-    value, unit = float(amount), 0
+    value = float(amount)
+    unit = 0
     while value >= 1024 and unit < 5:
-        value, unit = value / 1024, unit + 1
+        value = value / 1024
+        unit = unit + 1
     return f"{value:.4g}{('B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB')[unit]}"
 
 

@@ -65,7 +65,8 @@ def parse_duration(text: str) -> Duration:
         return 0
     if not digits or len(digits) > 64:
         raise invalid
-    total, at = 0, 0
+    total = 0
+    at = 0
     while at < len(digits):
         piece = _DURATION_PART.match(digits, at)
         if piece is None:
@@ -122,7 +123,8 @@ def unsigned(text: str, base: int = 0) -> int:
 
 def _parse_int(text: str, kind: str, minimum: int, maximum: int, base: int = 0) -> int:
     prefix = f"strconv.Parse{kind}: parsing {go_quote(text)}"
-    sign, letters = "[-+]?" if minimum < 0 else "", r"\w" if base == 0 else "[0-9]"
+    sign = "[-+]?" if minimum < 0 else ""
+    letters = r"\w" if base == 0 else "[0-9]"
     digits = text if base else re.sub(r"^([-+]?)0(?=_?[0-7])", r"\g<1>0o", text)
     try:
         number = int(
@@ -194,7 +196,8 @@ def split_comma_separated(text: str) -> list[str]:
     text = text.lstrip("\r\n")
     if not text:
         raise BadValue("EOF")
-    fields, at = [], 0
+    fields = []
+    at = 0
     while True:
         if text.startswith('"', at):
             field, at = _read_quoted_field(text, at + 1)
@@ -223,7 +226,8 @@ def _read_quoted_field(text: str, offset: int) -> tuple[str, int]:
             raise _build_csv_error(text, len(text), _STRAY_QUOTE)
         field += text[offset:end]
         if text.startswith('""', end):
-            field, offset = field + '"', end + 2
+            field = field + '"'
+            offset = end + 2
         elif text[end + 1 : end + 2] in ("", ",", "\n"):
             return field, end + 1
         else:
@@ -397,7 +401,10 @@ LONG_FORM = re.compile(r"\w=\w", re.ASCII)
 
 
 def _parse_long_port(text: str) -> Port:
-    protocol, mode, target, published = _PROTOCOLS["tcp"], _MODES["ingress"], 0, 0
+    protocol = _PROTOCOLS["tcp"]
+    mode = _MODES["ingress"]
+    target = 0
+    published = 0
     for part in split_comma_separated(text):
         key, equals, value = part.partition("=")
         if not equals:
@@ -490,7 +497,11 @@ def parse_mount(text: str) -> Mount:
 
     An unknown type is accepted here, because it is the engine that refuses it.
     """
-    kind, source, target, driver, read_only = "volume", "", "", "", False
+    kind = "volume"
+    source = ""
+    target = ""
+    driver = ""
+    read_only = False
     options: dict[str, str] = {}
     option_types: dict[str, None] = {}
     for part in split_comma_separated(text):

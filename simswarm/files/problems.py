@@ -23,8 +23,10 @@ from simswarm.swarm.base.printable import escape_for_single_line, printable
 
 DEDUPLICATED_CODES = ("W209", "W211", "W212")
 """The codes of warnings that are reported only once, even if many services cause them."""
-MAX_EXCERPT_WIDTH, CONTEXT = 160, 40
-"""The maximum width of an excerpt, and the context kept before the column in a longer line."""
+MAX_EXCERPT_WIDTH = 160
+"""The maximum width of an excerpt."""
+CONTEXT = 40
+"""The context that is kept before the column in a longer line."""
 
 
 class Place(NamedTuple):

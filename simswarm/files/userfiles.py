@@ -116,7 +116,8 @@ def read_gzip_lines(packed: IO[bytes]) -> Iterator[bytes]:
     """
     size = packed.seek(0, os.SEEK_END)
     steps = size // PACKED_STEP + 1
-    max_bytes, max_lines = steps * MAX_UNPACKED_BYTES, steps * MAX_UNPACKED_LINES
+    max_bytes = steps * MAX_UNPACKED_BYTES
+    max_lines = steps * MAX_UNPACKED_LINES
     # gzip stores the size in its trailer, so most oversized files are refused without unpacking.
     packed.seek(max(size - 4, 0))
     remaining = max_bytes - int.from_bytes(packed.read(4), "little")

@@ -95,7 +95,8 @@ class _Loader(yaml.BaseLoader):
         for char in self.prefix(length):
             self.pointer += 1
             if char == "\n" or (char == "\r" and self.peek() != "\n"):
-                self.line, self.column = self.line + 1, 0
+                self.line = self.line + 1
+                self.column = 0
             elif char != "\ufeff":
                 self.column += 1
         self.index += length

@@ -57,7 +57,8 @@ class _CommandLineOverride:
     """A setting from `--set`, treated as a file of one line."""
 
     def __init__(self, file: str, text: str, start: int) -> None:
-        self.file, self.lines = file, [text]
+        self.file = file
+        self.lines = [text]
         self.place = Place(file, 1, start + 1, max(1, len(text) - start))
 
 
@@ -188,7 +189,8 @@ class Document:
         return isinstance(node, MappingNode) and bool(node.flow_style)
 
     def _find_value_and_key_nodes(self, path: Path) -> tuple[Node | None, Node | None]:
-        node, key_node = self._root, None
+        node = self._root
+        key_node = None
         for part in path:
             if isinstance(node, MappingNode):
                 found = next(
@@ -200,7 +202,8 @@ class Document:
             elif (
                 isinstance(node, SequenceNode) and isinstance(part, int) and part < len(node.value)
             ):
-                key_node, node = None, node.value[part]
+                key_node = None
+                node = node.value[part]
         return node, key_node
 
     def _locate_node(self, node: Node | None, key_node: Node | None = None) -> Place:
@@ -379,7 +382,8 @@ def is_too_large(text: str) -> bool:
 
 def _check_size(text: str, document: Document) -> None:
     if len(text) > MAX_CHARACTERS:
-        message, hint = f"more than {MAX_CHARACTERS:,} characters", ""
+        message = f"more than {MAX_CHARACTERS:,} characters"
+        hint = ""
     elif sum(map(text.count, _SEPARATORS)) > MAX_SEPARATORS:
         message = "too many keys and list items"
         hint = "shorten the file: use 'every:' to repeat an event, or 'replicas:' for tasks"

@@ -144,12 +144,14 @@ def handle_request(request: JsonObject) -> JsonObject:
                 scenario,
                 RunOptions(record_steps=window, planted=scenario.x_mutant, shares_objects=False),
             )
-            run, steps = runner.run(), tuple(as_simulated(runner.world).recorded_steps)
+            run = runner.run()
+            steps = tuple(as_simulated(runner.world).recorded_steps)
     else:
         from simswarm.hunt.result import perform
 
         hunt = perform(scenario, record_steps=window)
-        run, steps = hunt, hunt.outcome.recorded_steps
+        run = hunt
+        steps = hunt.outcome.recorded_steps
     return {
         "digest": run.digest,
         "trace_digest": run.result["trace_digest"],

@@ -58,7 +58,9 @@ class UnsupportedEvent(Exception):
 
     def __init__(self, message: str, hint: str = "", key: str = "") -> None:
         super().__init__(message)
-        self.message, self.hint, self.key = message, hint, key
+        self.message = message
+        self.hint = hint
+        self.key = key
 
 
 # ── faults to events ─────────────────────────────────────────────────────────────────────────
@@ -67,18 +69,18 @@ class UnsupportedEvent(Exception):
 def fault_to_event(fault: Fault, members: Sequence[str]) -> dict[str, Any]:
     """Convert a fault to the dictionary that represents it as an event in a scenario file."""
     keys = format_non_default_fields(fault)
-    at, duration = keys.pop("at"), keys.pop("span", None) or keys.pop("down", None)
+    at = keys.pop("at")
+    duration = keys.pop("span", None) or keys.pop("down", None)
     if node := keys.pop("node", None):
         keys = {"target": _format_target(node), **keys}
     match fault:
         case faults.Crash(lose="disk"):
-            verb, duration = "crash", None
+            verb = "crash"
+            duration = None
         case faults.Crash() | faults.CrashOnEvent() | faults.PowerLoss() | faults.Corrupt():
-            verb, keys, duration = (
-                "crash",
-                _build_crash_event_keys(fault, keys),
-                format_milliseconds(fault.down),
-            )
+            verb = "crash"
+            keys = _build_crash_event_keys(fault, keys)
+            duration = format_milliseconds(fault.down)
         case faults.Partition() | faults.Isolate() | faults.Link():
             verb, keys = _build_network_action(fault, keys, members)
         case faults.Pause() | faults.Reset() | faults.Replay():
@@ -88,10 +90,12 @@ def fault_to_event(fault: Fault, members: Sequence[str]) -> dict[str, Any]:
             keys = {"target": keys["target"], **changes}
         case faults.Change():
             keys = {"do": keys.pop("change"), **keys, "timeout": duration}
-            verb, duration = "raft", None
+            verb = "raft"
+            duration = None
         case _:
             request = next(name for name, kind in _REQUESTS.items() if kind is type(fault))
-            verb, keys = "raft", {"do": request, **keys}
+            verb = "raft"
+            keys = {"do": request, **keys}
     action: Any = {key: value for key, value in keys.items() if value}
     if len(action) == 1:
         (action,) = action.values()
@@ -277,7 +281,10 @@ class _FaultCompiler:
     """Converts the action of one scenario event to fault objects."""
 
     def __init__(self, plan: Plan, at: int, span: int) -> None:
-        self._members, self._machines, self._at, self._span = plan.names, plan.machines, at, span
+        self._members = plan.names
+        self._machines = plan.machines
+        self._at = at
+        self._span = span
 
     def resolve_targets(self, targets: Sequence[Target]) -> tuple[str, ...]:
         """Resolve an event's targets to member names.
@@ -310,14 +317,17 @@ class _FaultCompiler:
 
     def compile_crash(self, crash: actions.Crash) -> Iterable[Fault]:
         _reject_unsupported_keys(crash, "target", "lose", "at_effect", "on", "nth", "corrupt")
-        at, down, lose = self._at, self._span, crash.lose
+        at = self._at
+        down = self._span
+        lose = crash.lose
         nodes = (
             self.resolve_targets_or_any(crash.target)
             if crash.on
             else self.resolve_targets(crash.target)
         )
         if crash.on or crash.at_effect:
-            on, nth = crash.on or "effect", crash.at_effect or crash.nth or 1
+            on = crash.on or "effect"
+            nth = crash.at_effect or crash.nth or 1
             return [faults.CrashOnEvent(at, name, on, lose, down, nth) for name in nodes]
         if crash.corrupt:
             _reject_unsupported_keys(crash, "target", "corrupt")
@@ -334,7 +344,8 @@ class _FaultCompiler:
             placed += sides[-1]
         if len(sides) == len(placed) == 1 and not partition.times:
             _reject_unsupported_keys(partition, "groups", "neighbours", "direction")
-            way, company = partition.direction or "both", partition.neighbours or 0
+            way = partition.direction or "both"
+            company = partition.neighbours or 0
             return faults.Isolate(self._at, self._span, placed[0], way, company)
         _reject_unsupported_keys(partition, "groups", "bridge", "times")
         if LEADER in placed:
@@ -402,10 +413,8 @@ class _FaultCompiler:
 
     def compile_clock_fault(self, clock: actions.ClockFault) -> Iterator[Fault]:
         _reject_unsupported_keys(clock, "target", "drift", "jump", "late")
-        drift, jump = (
-            _convert_unit_exactly(clock.drift, PERCENT, "drift"),
-            milliseconds(clock.jump, "jump"),
-        )
+        drift = _convert_unit_exactly(clock.drift, PERCENT, "drift")
+        jump = milliseconds(clock.jump, "jump")
         for name in self.resolve_targets_or_any(clock.target):
             if clock.late is not None:
                 yield faults.Late(self._at, self._span, name, _parse_late_range(clock.late))
@@ -513,7 +522,8 @@ class Timeline:
             self.faults[index] = replace(fault, **duration)
 
     def _action_ends_fault(self, action: Any, index: int) -> bool:
-        fault, targets = self.faults[index], action.target or ()
+        fault = self.faults[index]
+        targets = action.target or ()
         if not isinstance(fault, ENDING_ACTIONS[type(action)]):
             return False
         heals = isinstance(action, actions.Heal)

@@ -287,7 +287,8 @@ class _FindingReader:
     # ── common scenario keys ─────────────────────────────────────────────────────────────────
 
     def _check_managers_only(self) -> None:
-        scenario, cluster = self._scenario, self._scenario.cluster
+        scenario = self._scenario
+        cluster = self._scenario.cluster
         for key in SWARM_ONLY:
             if getattr(scenario, key) not in (None, (), {}):
                 hint = f"remove '{key}'"
@@ -296,10 +297,8 @@ class _FindingReader:
                 message = f"a managers-only hunt doesn't support '{key}'"
                 self._report_error("E110", message, (key,), hint, key=True)
         if scenario.x_mutant is not None:
-            message, hint = (
-                "a hunt doesn't support x-mutant; set x-hunt.mutant",
-                "x-hunt: {mutant: R02}",
-            )
+            message = "a hunt doesn't support x-mutant; set x-hunt.mutant"
+            hint = "x-hunt: {mutant: R02}"
             self._report_error("E110", message, ("x-mutant",), hint, key=True)
         if cluster.workers:
             path: Path = ("cluster", "workers")

@@ -105,7 +105,8 @@ class Shrinker(Generic[InputT, ResultT]):
         get, put = self.items
         size = max(1, len(get(self.best)) // 2)
         while get(self.best) and not self.is_exhausted:
-            position, removed = 0, False
+            position = 0
+            removed = False
             while position < len(items := get(self.best)):
                 if self.attempt(put(self.best, [*items[:position], *items[position + size :]])):
                     removed = True

@@ -222,7 +222,8 @@ class NodeBooter:
     ) -> tuple[Adapter, list[effects.Effect]]:
         """Create a node from its disk contents; return it and the effects of its `Start` input."""
         files = {name: recover(contents, name).records for name, contents in disk.items()}
-        plan, seed = self._plan, entropy.fork("node").integer(0, (1 << 64) - 1)
+        plan = self._plan
+        seed = entropy.fork("node").integer(0, (1 << 64) - 1)
         setup = Setup(config.name, plan.names, files, Random(seed), plan.max_election_timeout, seed)
         out = effects.Outbox(codec.encode, now)
         adapter = Adapter(setup, self._channel, out)

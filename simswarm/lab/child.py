@@ -86,7 +86,9 @@ class ChildProcess:
         Raises:
             InvariantViolated: the process has ended or hangs, or it or a sibling exceeds a limit.
         """
-        unsent, reply, spent = line + b"\n", b"", 0.0
+        unsent = line + b"\n"
+        reply = b""
+        spent = 0.0
         before: ResourceUsage | None = None
         while unsent or not reply.endswith(b"\n"):
             if unsent:
@@ -160,7 +162,8 @@ class ChildProcess:
                 other._measure_own_usage()
 
     def _measure_own_usage(self) -> ResourceUsage:
-        usage, self._checked = measure_usage(self._child.pid), time.monotonic()
+        usage = measure_usage(self._child.pid)
+        self._checked = time.monotonic()
         if usage.memory > MAX_MEMORY:
             self._kill_process_group()
             raise InvariantViolated(
@@ -171,7 +174,9 @@ class ChildProcess:
 
 def measure_usage(pid: int) -> ResourceUsage:
     """Return the CPU and memory usage of a process and its descendants, as read from `/proc`."""
-    ticks, pages, is_runnable = 0, 0, False
+    ticks = 0
+    pages = 0
+    is_runnable = False
     pending = [str(pid)]
     while pending:
         directory = Path("/proc", pending.pop())

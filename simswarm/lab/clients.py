@@ -122,7 +122,8 @@ class LabClient(Client):
         super()._submit_command(command)
 
     def _send_request(self, command: Command, timeout: int) -> None:
-        world, history = self._clients.world, self._clients.history
+        world = self._clients.world
+        history = self._clients.history
         if not self._is_strict:
             super()._send_request(command, timeout)
             return

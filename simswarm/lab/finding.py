@@ -143,11 +143,9 @@ class Finding:
             yield f"  {self.hash_seed.note}"
 
     def _describe_shrinking(self) -> str:
-        before, after, reason = (
-            _describe_plan_size(self.original),
-            _describe_plan_size(self.plan),
-            self.why_not_minimal,
-        )
+        before = _describe_plan_size(self.original)
+        after = _describe_plan_size(self.plan)
+        reason = self.why_not_minimal
         if before == after:
             return f"{after}; not reduced, because {reason}" if reason else after
         ending = f"; shrinking ended early, because {reason}" if reason else ""
@@ -185,7 +183,8 @@ class Finding:
         unrecorded = ProtocolStep(
             self.outcome.at_ns, "", "the steps of this run weren't recorded", fault=True
         )
-        steps, opening = self.transcript.steps or [unrecorded], self.transcript.violating_step
+        steps = self.transcript.steps or [unrecorded]
+        opening = self.transcript.violating_step
         return build_protocol_page(heading, self.plan.names, steps, at_step=opening)
 
     def save_page(self, path: str | Path) -> Path:
@@ -238,7 +237,8 @@ class Finding:
         Returns:
             The path of the file.
         """
-        name, text = self._format_node_expression(), self.as_test()
+        name = self._format_node_expression()
+        text = self.as_test()
         if name.isidentifier():
             module = module or self.subject.node.__module__
             module = Path(sys.argv[0]).stem if module == "__main__" else module

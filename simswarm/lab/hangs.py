@@ -33,7 +33,8 @@ def detect_hangs(get_step_count: Callable[[], int]) -> AbstractContextManager[No
     The node counts as hung if `get_step_count()` returns the same value for `STEP_SECONDS` of CPU
     time.
     """
-    seen, tenths = -1, 0
+    seen = -1
+    tenths = 0
 
     def check() -> None:
         nonlocal seen, tenths
@@ -47,12 +48,15 @@ def detect_hangs(get_step_count: Callable[[], int]) -> AbstractContextManager[No
 @contextmanager
 def detect_blocking_hangs() -> Iterator[None]:
     """Extend hang detection to blocking calls that use no CPU time, such as a deadlock."""
-    ended, watched, interval = threading.Event(), threading.get_ident(), STEP_SECONDS / 10
+    ended = threading.Event()
+    watched = threading.get_ident()
+    interval = STEP_SECONDS / 10
 
     def watch() -> None:
         used = time.process_time()
         while watched == threading.main_thread().ident and not ended.wait(interval):
-            before, used = used, time.process_time()
+            before = used
+            used = time.process_time()
             if used - before < interval / 10:
                 signal.pthread_kill(watched, signal.SIGVTALRM)
 

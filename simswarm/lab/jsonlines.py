@@ -114,7 +114,8 @@ def encode_input(node_input: Input, now: int) -> bytes:
     """Serialize a node input as a JSON message."""
     fields = {"given": type(node_input).__name__, "now": now, **msgspec.structs.asdict(node_input)}
     if type(node_input) is Request:
-        command, names = node_input.command, ("client", "number", "op", "key", "input", "expected")
+        command = node_input.command
+        names = ("client", "number", "op", "key", "input", "expected")
         fields |= {"given": "Ask", "command": {name: getattr(command, name) for name in names}}
     return msgspec.json.encode(fields)
 

@@ -45,8 +45,10 @@ from simswarm.swarm.base.values import replace
 MIXED_PLANS = 4
 """Number of seeds with a random mix of faults after each round of `SEQUENCES`."""
 ELECTION_TICKS = 4
-BUSY_CLIENTS, COMMANDS_PER_TIMEOUT = 6, 40
-"""The number of clients in a high-load run, and their typical throughput per election timeout."""
+BUSY_CLIENTS = 6
+"""The number of clients in a high-load run."""
+COMMANDS_PER_TIMEOUT = 40
+"""Their typical throughput per election timeout."""
 FAULT_FREE_TIMEOUTS = 2
 """The pause between two rounds of faults in a long run, in election timeouts."""
 TIMEOUT_RANGE = (2 * ELECTION_TICKS, 60_000)
@@ -85,9 +87,11 @@ def generate_plan_for_seed(seed: int, options: PlanOptions) -> Plan:
 
 def _extend_workload(plan: Plan, commands: int, options: PlanOptions) -> Plan:
     """Extend a fault plan with more faults, until clients send about `commands` commands."""
-    timeout, entropy = plan.max_election_timeout, Entropy(plan.seed, "/rounds")
+    timeout = plan.max_election_timeout
+    entropy = Entropy(plan.seed, "/rounds")
     length = max(plan.fault_phase, timeout + timeout * commands // COMMANDS_PER_TIMEOUT)
-    faults, start = list(plan.faults), plan.fault_phase + FAULT_FREE_TIMEOUTS * timeout
+    faults = list(plan.faults)
+    start = plan.fault_phase + FAULT_FREE_TIMEOUTS * timeout
     while start < length:
         later = postpone_faults(_draw_plan(entropy.integer(0, 1 << 32), options), start)
         # a member that loses its disk never returns, and a majority must remain

@@ -28,7 +28,8 @@ from simswarm.lab.vocabulary import Effect, Input, Setup, View
 
 MAX_OUTPUT = 128 << 20
 """The approximate memory limit for a member's replies between two boots, in bytes."""
-_ITEM_BYTES, _ENTRY_BYTES = 300, 8
+_ITEM_BYTES = 300
+_ENTRY_BYTES = 8
 _SPARE = ""
 """The key of the idle process that the next boot will reuse."""
 
@@ -70,7 +71,9 @@ class Program:
     def __init__(
         self, command: Sequence[str], name: str, env: Mapping[str, str] | None = None
     ) -> None:
-        self._command, self._name, self._env = command, name, env
+        self._command = command
+        self._name = name
+        self._env = env
         self._processes: dict[str, ChildProcess] = {}
         weakref.finalize(self, _close_processes, self._processes)
 

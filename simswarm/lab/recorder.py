@@ -158,7 +158,8 @@ class _RecordedNode:
     """A wrapper that records the inputs, effects and state changes of a user's node."""
 
     def __init__(self, make: MakeNode, setup: Setup, trial: _RecordedTrial) -> None:
-        self._name, self._trial = setup.name, trial
+        self._name = setup.name
+        self._trial = trial
         self.saves = self.durable = 0
         self.expiries: dict[str, int] = {}
         """For each timer that isn't running, the step in which it expired."""
@@ -176,7 +177,8 @@ class _RecordedNode:
         self._record_input(given)
         requested = list(self._node.step(given, now) or ())
         details = self._record_effects(requested)
-        before, self._variables = self._variables, _collect_variables(self._node)
+        before = self._variables
+        self._variables = _collect_variables(self._node)
         view = self.view() if self.view else None
         # in a new term, a vote that is kept matters as much as one that changes
         is_new_term = view and self._state and view.term != self._state.term
@@ -207,7 +209,8 @@ class _RecordedNode:
             self._trial.update_last_step(state=state)
 
     def _record_input(self, given: Input) -> None:
-        trial, member = self._trial, self._name
+        trial = self._trial
+        member = self._name
         time = f"{trial.world.now / 1e9:.3f}s"
         match given:
             case Message(_, data):
@@ -235,12 +238,15 @@ class _RecordedNode:
 
     def _record_effects(self, requested: list[Effect]) -> list[str]:
         """Add messages and responses to the step, and describe the other effects."""
-        trial, details, sent = self._trial, [], []
+        trial = self._trial
+        details = []
+        sent = []
         responses: list[str] = []
         for position, effect in enumerate(requested):
             match effect:
                 case Send(to, bytes(data), durable):
-                    number, copy = len(trial.messages), bytes(bytearray(data))
+                    number = len(trial.messages)
+                    copy = bytes(bytearray(data))
                     if copy:  # all empty bytes are one object
                         trial.messages[id(copy)] = number, copy
                         requested[position] = replace(effect, data=copy)
@@ -251,7 +257,8 @@ class _RecordedNode:
                     text = f"answers {output!r:.{MAX_TEXT}} to {asked}"
                     text += self._format_durability_note(durable)
                     if command is not None:
-                        number, place = len(trial.steps) - 1, len(responses)
+                        number = len(trial.steps) - 1
+                        place = len(responses)
                         trial.responses.append(_RecordedResponse(number, command, output, place))
                     responses.append(text)
                 case Save():

@@ -42,8 +42,11 @@ class LabRecovery:
     ) -> None:
         self._failed_requests = group.failed_requests if group else {}
         self._exceptions: Reversible[tuple[str, str]] = group.exceptions if group else ()
-        self._clients, self._views, self._core = clients, views, core
-        self._world, plan = clients.world, clients.plan
+        self._clients = clients
+        self._views = views
+        self._core = core
+        self._world = clients.world
+        plan = clients.plan
         self._entropy = Entropy(plan.seed, "/recovery")
         self._keys = [f"k{number}" for number in range(1, plan.keys + 1)]
         self._timeout = timeout = plan.max_election_timeout * MILLISECOND
@@ -75,7 +78,8 @@ class LabRecovery:
         Raises:
             InvariantViolated: A member didn't catch up in time.
         """
-        views, until = self._views, self._world.now + self._limit
+        views = self._views
+        until = self._world.now + self._limit
         while self._world.now < until:
             index = max(views.counters["commits"], self._committed_before + 1)
             if self._wait_until(

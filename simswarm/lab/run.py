@@ -69,7 +69,9 @@ MAX_DISTINGUISHABLE_CLIENTS = 9
 """Values end in `CLIENT.NUMBER `, so no value is a substring of another as long as client ids have
 one digit.
 """
-ONCE, KEPT, LINEARIZABLE = "exactly once", "nothing acknowledged is lost", "linearizable"
+ONCE = "exactly once"
+KEPT = "nothing acknowledged is lost"
+LINEARIZABLE = "linearizable"
 UNSHARED = "members share no state"
 SHOWS_LEADER = "views show a leader"
 RULES_OF_VIEWS = (
@@ -235,10 +237,10 @@ def _has_read_after_write(history: Sequence[Operation]) -> bool:
     )
 
 
-STEPS_PER_MILLISECOND, STEPS_PER_TIMEOUT = 3, 1_200
-"""The step budget per member; the larger of the two rates applies. A typical node uses about 1 % of
-it.
-"""
+# The step budget per member; the larger of the two rates applies. A typical node uses about 1 % of
+# it.
+STEPS_PER_MILLISECOND = 3
+STEPS_PER_TIMEOUT = 1_200
 STABLE_TIMEOUTS = 8
 """The number of election timeouts for which a stable leader must stay in office."""
 _DEFAULT_MESSAGES = {
@@ -380,7 +382,8 @@ class LabTrial(Trial):
         if UNSHARED not in self._ignore:
             suspects = frozenset(self.group.suspect_variables)
             outcome = dataclasses.replace(outcome, suspect_variables=suspects)
-        exceptions, shared = dict(self.group.exceptions), self.group.shared_packages
+        exceptions = dict(self.group.exceptions)
+        shared = self.group.shared_packages
         return dataclasses.replace(outcome, exceptions=exceptions, shared_packages=shared)
 
     def run_phases(self) -> str:
@@ -448,7 +451,8 @@ class LabTrial(Trial):
 
     def collect_counters(self) -> dict[str, int]:
         """Return the statistics for `Outcome.counters`."""
-        history, seen = self.clients.history, self.watch.counters
+        history = self.clients.history
+        seen = self.watch.counters
         shows_raft = seen["elections"] and seen["commits"]
         must_replicate = self.plan.members > 1 and not self._is_stalling_allowed
         return {

@@ -51,14 +51,15 @@ MAX_DELAY = 3_000_000
 SEEDS = 200
 SEARCH_SHARE = 1 / 2
 """The share of the CPU time after which a hunt shrinks its findings, or retries its slow seeds."""
-SEED_SHARE, MIN_SEED_SECONDS = 1 / 10, 1.0
-"""A seed is interrupted after this share of the CPU time, so that it doesn't starve other seeds."""
+# A seed is interrupted after this share of the CPU time, so that it doesn't starve other seeds.
+SEED_SHARE = 1 / 10
+MIN_SEED_SECONDS = 1.0
 RECORDING_FACTOR = 2
 """The estimated cost of a recorded run, relative to a plain run."""
-OVERTIME_FACTOR, MIN_OVERTIME = 2, 1.0
-"""A passing hunt may exceed its CPU limit to finish the last seed: by twice the duration of the
-slowest seed, and at least a second.
-"""
+# A passing hunt may exceed its CPU limit to finish the last seed: by twice the duration of the
+# slowest seed, and at least a second.
+OVERTIME_FACTOR = 2
+MIN_OVERTIME = 1.0
 PROGRESS_SECONDS = 5.0
 AFTER_POWER_LOSS = ", after a power loss"
 
@@ -71,12 +72,14 @@ class _PlanRunner:
     """Runs plans until a CPU time deadline, and reports progress periodically."""
 
     def __init__(self, subject: NodeUnderTest, progress: Callable[[str], None] | None) -> None:
-        self.subject, self._progress = subject, progress
+        self.subject = subject
+        self._progress = progress
         self.deadline = math.inf
         """The deadline, as a value of `time.process_time`."""
         self.activity = ""
         self._last_report_time = time.monotonic()
-        self._seconds, self._steps = 0.0, 0
+        self._seconds = 0.0
+        self._steps = 0
 
     def run(self, plan: Plan) -> Outcome:
         self.periodic_callback()
@@ -277,8 +280,11 @@ class _SeedSearch:
         seconds: float,
         keep_going: bool,
     ) -> None:
-        self._runner, self._report, self._sizes = runner, report, sizes
-        self._seconds, self._keep_going = seconds, keep_going
+        self._runner = runner
+        self._report = report
+        self._sizes = sizes
+        self._seconds = seconds
+        self._keep_going = keep_going
         self._halfway = time.process_time() + seconds * SEARCH_SHARE
         self._end = time.process_time() + seconds
         self._slowest = 0.0
@@ -320,7 +326,9 @@ class _SeedSearch:
             self._run_seed(unfinished.pop(0), math.inf)
 
     def _run_seed(self, seed: int, limit: float) -> None:
-        runner, report, findings = self._runner, self._report, self._findings
+        runner = self._runner
+        report = self._report
+        findings = self._findings
         start = time.process_time()
         overtime = max(MIN_OVERTIME, OVERTIME_FACTOR * self._slowest) if report.held else 0
         runner.deadline = min(start + limit, self._compute_deadline + overtime)
@@ -340,7 +348,8 @@ class _SeedSearch:
             return
         runner.deadline = min(time.process_time() + limit, self._compute_deadline + overtime)
         new = _classify_failure(runner, plan, outcome)
-        new.seed, new.run = seed, report.runs
+        new.seed = seed
+        new.run = report.runs
         if old := findings.get(new.kind):
             new = min(old, new, key=lambda finding: finding.outcome.steps)
             new.count = old.count + 1
@@ -446,7 +455,9 @@ def _shrink_finding(
     runner: _PlanRunner, finding: Finding, budget: int, sizes: Sequence[int], assumes: Assumes
 ) -> None:
     """Shrink a finding's fault plan to a minimal failing plan, and record that plan's run."""
-    plan, outcome, deadline = finding.plan, finding.outcome, runner.deadline
+    plan = finding.plan
+    outcome = finding.outcome
+    deadline = runner.deadline
     runner.activity = f"shrinking: {finding.kind}"
 
     def restore_settings(smaller: Plan) -> Plan:
@@ -497,14 +508,16 @@ def _shrink_finding(
         elif play(
             restore_settings(fault_free)
         ).violated:  # it fails while booting, which rarely needs a fault
-            shrinker.best, shrinker.result = fault_free, play(restore_settings(fault_free))
+            shrinker.result = play(restore_settings(fault_free))
+            shrinker.best = fault_free
     except _OutOfTime:
         finding.why_not_minimal = OUT_OF_TIME
     small = plan if shrinker.best == plan else restore_settings(shrinker.best)
     last = _record_steps(runner, finding, small, deadline) or shrinker.result
     finding.is_deterministic = last.invariant == outcome.invariant
     if finding.is_deterministic:
-        finding.plan, finding.outcome = small, last
+        finding.plan = small
+        finding.outcome = last
     else:
         finding.transcript = Transcript()
 
@@ -513,7 +526,8 @@ def _record_steps(
     runner: _PlanRunner, finding: Finding, plan: Plan, deadline: float
 ) -> Outcome | None:
     """Rerun a plan, and store its transcript in `finding`. Return the outcome; None on timeout."""
-    runner.deadline, runner.activity = deadline + MIN_OVERTIME, f"recording: {finding.kind}"
+    runner.deadline = deadline + MIN_OVERTIME
+    runner.activity = f"recording: {finding.kind}"
     try:
         outcome, finding.transcript = record(finding.subject, plan, runner.periodic_callback)
     except _OutOfTime:

@@ -34,7 +34,8 @@ from simswarm.swarm.base.values import replace
 def _draw_slow_elections(chooser: PlanChooser) -> Plan:
     """Generate faults that delay all messages, so that elections overlap and votes are stale."""
     timeout = chooser.election_timeout
-    end, latency = 8 * timeout, timeout * chooser.draw_integer(3, 6) // 8
+    end = 8 * timeout
+    latency = timeout * chooser.draw_integer(3, 6) // 8
     faults: list[Fault] = [Link(0, end, ANY, ANY, latency=latency, jitter=latency)]
     if chooser.draw_integer(0, 3):
         faults.append(Replay(0, end, ANY, timeout * chooser.draw_integer(3, 6) // 4))
@@ -45,8 +46,11 @@ def _draw_slow_elections(chooser: PlanChooser) -> Plan:
 
 def _draw_voter_restarts(chooser: PlanChooser) -> Plan:
     """Generate faults that restart nodes after voting, to provoke two votes in the same term."""
-    timeout, (first, *voters, second) = chooser.election_timeout, _list_members_core_first(chooser)
-    elected, back, end = 5 * timeout // 4, 5 * timeout // 2, 4 * timeout
+    timeout = chooser.election_timeout
+    (first, *voters, second) = _list_members_core_first(chooser)
+    elected = 5 * timeout // 4
+    back = 5 * timeout // 2
+    end = 4 * timeout
     faults = _build_slow_clock_faults(voters, end)
     faults += [Pause(0, second, back), Isolate(0, back, second), Isolate(elected, end, first)]
     for name in voters:
@@ -61,7 +65,8 @@ def _draw_voter_restarts(chooser: PlanChooser) -> Plan:
 
 def _draw_delayed_votes(chooser: PlanChooser) -> Plan:
     """Generate faults that delay a candidate's votes until other nodes have committed entries."""
-    timeout, (first, *others) = chooser.election_timeout, _list_members_core_first(chooser)
+    timeout = chooser.election_timeout
+    (first, *others) = _list_members_core_first(chooser)
     release = 4 * timeout
     faults = _build_slow_clock_faults(others, timeout)
     faults += [Link(0, release, name, first, hold=True) for name in others]
@@ -75,8 +80,10 @@ def _draw_majority_power_loss(chooser: PlanChooser) -> Plan:
 
     These nodes get slow disks, lose power, and then continue without the other nodes.
     """
-    timeout, plan = chooser.election_timeout, chooser.plan
-    at, span = 3 * timeout // 2, timeout * chooser.draw_integer(2, 3) // 4
+    timeout = chooser.election_timeout
+    plan = chooser.plan
+    at = 3 * timeout // 2
+    span = timeout * chooser.draw_integer(2, 3) // 4
     slow = _list_members_core_first(chooser)[: plan.majority]
     faults: list[Fault] = [BadDisk(at, span, name, 4 * timeout) for name in slow]
     faults.append(PowerLoss(at + span, chooser.names, max(1, timeout // 40)))
@@ -90,8 +97,10 @@ def _draw_log_divergence(event: str, chooser: PlanChooser) -> Plan:
     An isolated leader accumulates entries, its successor crashes at `event`, and the cluster
     continues without the successor.
     """
-    timeout, (first, *voters, second) = chooser.election_timeout, _list_members_core_first(chooser)
-    at, span = 5 * timeout // 4, 2 * timeout
+    timeout = chooser.election_timeout
+    (first, *voters, second) = _list_members_core_first(chooser)
+    at = 5 * timeout // 4
+    span = 2 * timeout
     faults = _build_slow_clock_faults([second], timeout) + _build_slow_clock_faults(
         voters, at + span
     )

@@ -86,7 +86,8 @@ class SharingChecker:
                 self._writes[call.id] = bit
 
     def _check_reply(self, name: str, reply: Reply) -> None:
-        response, written = decode_kv_response(reply.frame), self._writes.pop(reply.call, 0)
+        response = decode_kv_response(reply.frame)
+        written = self._writes.pop(reply.call, 0)
         if isinstance(response, Done) and written & ~self._confirmed[name]:
             self.unreplicated_writes += 1
         match response:

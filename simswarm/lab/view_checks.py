@@ -40,7 +40,9 @@ class ViewChecker:
     """Checks each node's reported state for Raft safety violations, and detects livelocks."""
 
     def __init__(self, world: SimulatedWorld, step_limit: int, ignore: Collection[str]) -> None:
-        self._world, self._step_limit, self._ignore = world, step_limit, ignore
+        self._world = world
+        self._step_limit = step_limit
+        self._ignore = ignore
         self.periodic_callback: Callable[[], None] | None = None
         """Called after every `STEPS_PER_CALL` steps."""
         self._hidden: set[str] = set()
@@ -82,7 +84,8 @@ class ViewChecker:
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Enforce the step limit, and check the Raft state of the node that has just run."""
-        steps, pending = self._world.steps, self._world.env.waiting
+        steps = self._world.steps
+        pending = self._world.env.waiting
         if steps > self._step_limit or pending > MAX_PENDING:
             message = f"the run does not terminate ({steps:,} steps, {pending:,} pending events)"
             raise InvariantViolated(ENDLESS, f"{message}; look for a flood of messages or timers")
@@ -117,7 +120,8 @@ class ViewChecker:
             raise InvariantViolated(invariant, message, entry=entry)
 
     def _check_view(self, host: Host) -> None:
-        node, name = host.node, host.name
+        node = host.node
+        name = host.name
         assert isinstance(node, Adapter)
         view = node.view()
         if view is None:
@@ -135,7 +139,8 @@ class ViewChecker:
         if view.committed < before.committed:
             message = f"{name}'s commit index decreased from {before.committed} to {view.committed}"
             self._raise_violation("terms and commits never decrease", message)
-        safety, highest_commit = self._safety, self._safety.committed
+        safety = self._safety
+        highest_commit = self._safety.committed
         view = self._last_views[name] = view._replace(log=list(view.log))
         if name in self._maybe_stale and view != before:
             self._maybe_stale.remove(name)
@@ -155,14 +160,15 @@ class ViewChecker:
         if name in self._restarted:
             self._restarted.remove(name)
             self._check_majority_has_committed_entries(f"{name} has restarted from its disk")
-        self.counters["commits"], self.counters["elections"] = (
-            safety.committed,
-            safety.count_elections(),
-        )
+        self.counters["commits"] = safety.committed
+        self.counters["elections"] = safety.count_elections()
 
     def _report_log_change(self, name: str, before: View, view: View) -> None:
         """Report a change of a member's log to the safety checkers as a simulated log write."""
-        safety, first, log, old = self._safety, view.first, view.log, before.log
+        safety = self._safety
+        first = view.first
+        log = view.log
+        old = before.log
         if first - 1 > safety.committed and not self._has_gaps:
             message = f"{name} has a snapshot up to entry {first - 1}, which is not committed"
             self._raise_violation("state machine safety", message, first - 1)
@@ -221,7 +227,8 @@ class ViewChecker:
         """Check that a majority may have the entry that a member is the first to commit."""
         # A program may acknowledge an entry before it reports the view that contains it.
         unknown = self._hidden | self._after_gap | self._maybe_stale
-        holders, members = self._find_possible_holders(unknown), len(self._last_views)
+        holders = self._find_possible_holders(unknown)
+        members = len(self._last_views)
         if 2 * len(holders) <= members:
             bound = "only" if holders == self._find_possible_holders(()) else "at most"
             message = f"{name} committed entry {self._safety.committed} while {bound} "
@@ -269,12 +276,15 @@ class LabInspector(MemberInspector):
 
         If no node reports its Raft state, return the node that has sent the most client responses.
         """
-        best, found, shown = -1, "", False
+        best = -1
+        found = ""
+        shown = False
         for name, host in world.hosts.items():
             view = _get_last_view(host)
             shown = shown or view is not None
             if view is not None and view.leads and view.term > best:
-                best, found = view.term, name
+                best = view.term
+                found = name
         if shown:
             return found
         responses = {name: _count_responses(host) for name, host in world.hosts.items()}
@@ -297,8 +307,11 @@ class LabInspector(MemberInspector):
 
     def detect_events(self, host: Host, effects: list[Effect]) -> list[str]:
         """Return the protocol events of a step, such as `vote`, as inferred from its effects."""
-        name, view, response_count = host.name, _get_last_view(host), _count_responses(host)
-        group, sends = self._group, [effect for effect in effects if type(effect) is Send]
+        name = host.name
+        view = _get_last_view(host)
+        response_count = _count_responses(host)
+        group = self._group
+        sends = [effect for effect in effects if type(effect) is Send]
         targets = [send.target for send in sends if not group or group.has_data(send.frame)]
         if group:  # a program may send one message in several pieces
             targets = list(dict.fromkeys(targets))

@@ -153,7 +153,8 @@ class LiveClient:
         self, request: Request
     ) -> Iterator[tuple[tuple[bool, bool], Entry]]:
         """Yield the containers that can send a request, ranked by expected remaining lifetime."""
-        known, source = self.view.committed.services_by_name, self.flow.source
+        known = self.view.committed.services_by_name
+        source = self.flow.source
         is_service = source in known and source not in self.view.nodes
         called = self.view.committed.resolve_dns_name(request.service, request.networks)
         for container in self.view.truth.containers.values():

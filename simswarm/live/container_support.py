@@ -96,7 +96,8 @@ def check_container_support(scenario: Scenario, replaced: list[str] | None) -> I
 
 def _check_network_choice(flow: Flow, inferred: InferenceResult, path: Path) -> Iterator[Finding]:
     """Yield an error if a stub proxy would have to choose a random network for a flow's target."""
-    poller, services = inferred.find_poller(flow.through or ""), inferred.services
+    poller = inferred.find_poller(flow.through or "")
+    services = inferred.services
     if poller is None:
         return
     polling = poller.configure(poller.service.spec)
@@ -163,7 +164,8 @@ def _check_inherited_health_intervals(
     for service in services:
         for spec in list_container_specs(service):
             if spec.health and spec.health.test[1:] and not spec.health.interval:
-                check, is_written = planner.check(spec.image), scenario.image(spec.image).healthy
+                check = planner.check(spec.image)
+                is_written = scenario.image(spec.image).healthy
                 is_shared = check == "always" or (check == "if written" and is_written)
                 if is_shared and shorten_image_name(spec.image) not in real:
                     message = f"the health check of '{service.name}' passes without waiting 30 s"

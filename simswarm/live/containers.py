@@ -87,15 +87,18 @@ def _load_images_into_hosts(
     *,
     only_adds: bool,
 ) -> None:
-    real, images = {}, []
+    real = {}
+    images = []
     planner = StubPlanner(scenario, services)
     for name in image_names(scenario, services):
         local_name = resolve_local_image_name(name, scenario)
         # A scenario's verdict requires that no host lacks an image, so its run skips none.
         if found := task_images.copy(local_name, say, skips_down_hosts=only_adds):
             real[name] = found
-        copy, behaviour = found.copy if found else "", behaviours.of(name)
-        programs, check = planner.list_program_paths(name), planner.check(name)
+        copy = found.copy if found else ""
+        behaviour = behaviours.of(name)
+        programs = planner.list_program_paths(name)
+        check = planner.check(name)
         images.append(commands.Image(name, behaviour, copy, programs, check, local_name != name))
     command = commands.UseServices(tuple(planner.services(real)), only_adds)
     fleet.ask_all_hosts(lambda host: command, NoneType)
@@ -159,7 +162,8 @@ class StubPlanner:
     """Derives the configuration of the stub containers from a scenario."""
 
     def __init__(self, scenario: Scenario, services: Sequence[KnownService]) -> None:
-        self._scenario, self._services = scenario, services
+        self._scenario = scenario
+        self._services = services
         self._known = Services(scenario)
         self._inferred = infer_applications(scenario)
 
@@ -226,13 +230,15 @@ class StubPlanner:
     def _build_stub_application(
         self, service: KnownService, real: Mapping[str, RealImage]
     ) -> Application:
-        written, flows = self._get_configured_application(service), self._inferred.flows
+        written = self._get_configured_application(service)
+        flows = self._inferred.flows
         calls = [_convert_call(call) for call in written.calls or ()]
         by_names = {tuple(call.names): call for call in calls}
         upstreams = dict.fromkeys(
             serialize_target(flow.to) for flow in flows if flow.through == service.name
         )
-        takes, needs = sampler(written.takes or model.TAKES), written.needs
+        takes = sampler(written.takes or model.TAKES)
+        needs = written.needs
         resolve = written.resolve and written.resolve.every
         if poller := self._inferred.find_poller(service.name):
             resolve = poller.configure(service.spec).interval

@@ -86,7 +86,8 @@ class SwarmSecrets:
     """Finds the secrets of a running swarm in its services, for a command without the scenario."""
 
     def __init__(self, folder: StateFolder, nodes: Iterable[str]) -> None:
-        self._folder, self._nodes = folder, tuple(nodes)
+        self._folder = folder
+        self._nodes = tuple(nodes)
         self._services: set[ServiceSpec] = set()
         self._values: set[str] = set()
         self.masker = SecretMasker((), (), ())

@@ -27,7 +27,9 @@ class Outlooks:
     """Periodically sends each host the swarm state that its stub containers depend on."""
 
     def __init__(self, world: RealTimeWorld, view: ClusterView, inferred: InferenceResult) -> None:
-        self._world, self._view, self._inferred = world, view, inferred
+        self._world = world
+        self._view = view
+        self._inferred = inferred
         self._directory = ServiceDirectory(view, inferred)
         self._sent: dict[tuple[str, str], SwarmView] = {}
         """The state that was sent last, by (node, service)."""

@@ -171,7 +171,8 @@ class RealTimeRunner(ScenarioRunner):
 
     def _create_bind_mount_sources(self) -> None:
         """Create the sources of bind mounts in the hosts, if privileges are allowed."""
-        fleet, cluster = self._live.fleet, self.scenario.cluster
+        fleet = self._live.fleet
+        cluster = self.scenario.cluster
         if fleet is not None and self._options.allow_privileges:
             services = [service for _, service in list_services(self.scenario)]
             fleet.ask_all_hosts(
@@ -229,7 +230,8 @@ class RealTimeRunner(ScenarioRunner):
             return f"{gap.text} (from {(gap.since - self._live.origin) / SECOND:z.1f} s)"
         if not self._last_host_fault:
             return ""
-        missing, view = self._live.missing(), self.state
+        missing = self._live.missing()
+        view = self.state
         failed = [
             f"'{command.text}' failed: {command.error}"
             for command in view.event_log.find_commands_failed_during_host_fault()
@@ -357,7 +359,8 @@ class DockerRunner(RealTimeRunner):
         world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
         simulation.expectations.replace_checkers(restrict_to_observable)
         for invariant in simulation.monitor.invariants:
-            invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
+            invariant.stopped = NOT_OBSERVABLE
+            invariant.muted = True
 
     def _create_result_builder(self, parts: RunParts) -> DockerResultBuilder:
         return DockerResultBuilder(parts, self._live, self._options)

@@ -96,7 +96,8 @@ def check_live_support(
         replaced, unusable = look_up_images(reading.scenario, has_image)
         found += unusable
     found += _check_containers(reading.scenario, options, replaced)
-    problem, mask = reading.document.problem, build_masker(reading.scenario).mask
+    problem = reading.document.problem
+    mask = build_masker(reading.scenario).mask
     return sort_problems(
         problem(code, mask(message), path, mask(hint), key=True)
         for code, path, message, hint in found
@@ -243,7 +244,8 @@ def _check_ignored_settings(scenario: Scenario, options: LiveOptions) -> Iterato
 
 def _check_host_resources(scenario: Scenario) -> Iterator[Finding]:
     for path, service in list_services(scenario):
-        called, driver = _format_service_name(service.name), service.task.log_driver
+        called = _format_service_name(service.name)
+        driver = service.task.log_driver
         if sources := ", ".join(list_bind_sources(service)):
             message = f"{called} mounts {sources} from its host, which has none of your files"
             yield "W401", path, message, "a host gets an empty directory; pass files as configs"

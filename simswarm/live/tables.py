@@ -24,7 +24,8 @@ class KnownTasks:
 
     def on_record(self, record: TraceRecord) -> None:
         """Update the reconstructed gossip tables from a trace record."""
-        node, network = record.node, record.get("network", None)
+        node = record.node
+        network = record.get("network", None)
         match record.kind, record.get("action", None):
             case "overlay.network", "join":
                 self._joined[node].add(network)
@@ -41,7 +42,8 @@ class KnownTasks:
     def describe_stale_tables(self) -> str:
         """Describe a node whose tables differ from the running containers, or return ""."""
         for node, joined in self._joined.items():
-            expected, found = self._compute_expected_tasks(joined), self._tasks[node]
+            expected = self._compute_expected_tasks(joined)
+            found = self._tasks[node]
             for key in expected.keys() - found.keys():
                 return f"{node}'s gossip table is missing a task of {expected[key]}"
             for network, task in found.keys() - expected.keys():

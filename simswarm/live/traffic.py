@@ -78,7 +78,9 @@ class LiveTraffic(TrafficRunner):
         assert world.fleet is not None, (
             "sending requests requires nodes that run in Docker containers"
         )
-        self._live, self._fleet, self._tasks = world, world.fleet, KnownTasks(view)
+        self._live = world
+        self._fleet = world.fleet
+        self._tasks = KnownTasks(view)
         self._clients: dict[FlowState, LiveClient] = {}
         self._probes = {state: _ReadinessProbeState() for state in self.flows}
         self._ready_since: Instant | None = None
@@ -154,7 +156,8 @@ class LiveTraffic(TrafficRunner):
     # ── requests that are not measured ───────────────────────────────────────────────────────
 
     def _explain_unmeasurable(self, state: FlowState, request: Request | None) -> str:
-        flow, view = state.flow, self._view
+        flow = state.flow
+        view = self._view
         if request is None:
             is_up = flow.source in view.nodes and view.truth.is_up(flow.source)
             if is_up and flow.via not in BY_PORT:
@@ -265,9 +268,11 @@ class LiveTraffic(TrafficRunner):
         if self._explain_unmeasurable(state, request):
             return
         super()._register_request(state, request)
-        probes, client = self._probes[state], self._clients[state]
+        probes = self._probes[state]
+        client = self._clients[state]
         if not is_ready(self._view):
-            self._ready_since, probes.error = None, "some tasks are not listening yet"
+            self._ready_since = None
+            probes.error = "some tasks are not listening yet"
         elif probes.error and not probes.open:
             entries = client.list_entry_points(request)
             if request.via == "host":
@@ -277,7 +282,8 @@ class LiveTraffic(TrafficRunner):
                     if client.should_accept_connections(request, entry.node)
                 ]
             entries *= PROBES
-            probes.open, probes.next_error = len(entries), ""
+            probes.open = len(entries)
+            probes.next_error = ""
             for entry in entries:
                 client.probe(request, entry, partial(_on_probe, probes))
 

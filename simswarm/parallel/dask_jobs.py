@@ -58,7 +58,8 @@ class DaskExecutor(futures.Executor):
             futures.wait(self._pending.copy())
         # Dask logs tracebacks if it is closed while it tries to reconnect.
         logger = logging.getLogger("distributed.client")
-        was_disabled, logger.disabled = logger.disabled, True
+        was_disabled = logger.disabled
+        logger.disabled = True
         try:
             for future in self._pending.copy():
                 future.cancel()

@@ -104,7 +104,8 @@ class _WorkersWithoutMainModule(Workers):
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         # The pool starts its processes here, and multiprocessing has no option for this.
-        main, sys.modules["__main__"] = sys.modules["__main__"], ModuleType("__main__")
+        main = sys.modules["__main__"]
+        sys.modules["__main__"] = ModuleType("__main__")
         try:
             return super().submit(function, *args, **kwargs)
         finally:
@@ -201,7 +202,8 @@ def create_process_pool(
         imports_main: Pass False to support scripts without `if __name__ == "__main__"`.
     """
     cores = os.cpu_count() or 1
-    count, limit = count or cores, max(64, 4 * cores)  # Each process takes about 100 MB.
+    count = count or cores
+    limit = max(64, 4 * cores)  # Each process takes about 100 MB.
     if count > limit:
         raise FailedPrecondition(
             f"jobs: expected at most {limit} processes, found {count:,}; "

@@ -66,7 +66,8 @@ def pack_function(function: Callable[..., Any], label: str) -> PackedFunction:
     """
     try:
         with _pickling_user_modules_by_value():
-            pickled, stable = _dump(_SourcePickler, function), _dump(_StablePickler, function)
+            pickled = _dump(_SourcePickler, function)
+            stable = _dump(_StablePickler, function)
     except Exception as error:
         raise FailedPrecondition(
             f"{label} can't be sent to a worker process ({error}): "
@@ -94,7 +95,8 @@ class PackedStrategy(Value, frozen=True):
 
 def pack_strategy(strategy: Strategy) -> PackedStrategy:
     """Pack a strategy with its function, if it has one. See `pack_function`."""
-    function, label = strategy.function, f"the strategy {strategy.name}"
+    function = strategy.function
+    label = f"the strategy {strategy.name}"
     packed = None if function is None else pack_function(function, label)
     return PackedStrategy(replace(strategy, function=None), packed)
 
@@ -154,8 +156,10 @@ class _SourcePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
 def _load_code(marshalled: bytes, lines: list[str]) -> CodeType:
     code: CodeType = marshal.loads(marshalled)
-    file, start = code.co_filename, code.co_firstlineno - 1
-    known, end = linecache.getlines(file), start + len(lines)
+    file = code.co_filename
+    start = code.co_firstlineno - 1
+    known = linecache.getlines(file)
+    end = start + len(lines)
     if known[start:end] != lines:
         before = (known + ["\n"] * start)[:start]
         linecache.cache[file] = (0, None, before + lines + known[end:], file)

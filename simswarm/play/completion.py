@@ -73,7 +73,9 @@ class _Completer:
     """Lists the words that may stand at the position of the word being completed."""
 
     def __init__(self, playground: Playground, directory: str, prefix: str) -> None:
-        self._playground, self._directory, self._prefix = playground, directory, prefix
+        self._playground = playground
+        self._directory = directory
+        self._prefix = prefix
 
     def list_candidates(self, words: Sequence[str]) -> Iterable[str]:
         """Return the words that may follow the first words of a command."""
@@ -101,7 +103,8 @@ class _Completer:
     def list_files(self) -> list[str]:
         """Return the entries of the in-memory directory that the word starts with."""
         typed = self._prefix[: self._prefix.rfind("/") + 1]
-        files, folder = self._playground.files, normpath(join(self._directory, typed))
+        files = self._playground.files
+        folder = normpath(join(self._directory, typed))
         return [
             f"{typed}{name}{'/' if files.is_directory(join(folder, name)) else ''}"
             for name in files.list_directory(folder)
@@ -128,7 +131,8 @@ class _Completer:
 
     def _list_arguments(self, syntax: Syntax, words: Sequence[str]) -> Iterable[str]:
         """Return the flags, the values of a flag, or the operands that may follow `words`."""
-        position, open_flag = 0, None
+        position = 0
+        open_flag = None
         for word in words:
             if open_flag is None and not word.startswith("-"):
                 position += 1
@@ -159,7 +163,8 @@ class _Completer:
         """Return the names of the existing objects of a kind, on any node."""
         playground = self._playground
         committed = playground.session.runner.state.committed
-        services, daemons = committed.services.values(), playground.engines.state.daemons.values()
+        services = committed.services.values()
+        daemons = playground.engines.state.daemons.values()
         match kind:
             case "NODE" | "HOST:PORT":
                 return playground.nodes

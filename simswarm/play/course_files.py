@@ -25,7 +25,8 @@ def copy_directory(directory: Path) -> MemoryFiles:
     """
     if not directory.is_dir():
         raise ScenarioError(f"--files: expected a directory, found '{directory}'")
-    paths, size = [], 0
+    paths = []
+    size = 0
     for path in _find_visible_files(directory):
         paths.append(path)
         size += path.lstat().st_size

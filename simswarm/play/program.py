@@ -11,8 +11,12 @@ from simswarm.play.playground import Playground
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 
-FAILURE, USAGE, TIMED_OUT, NOT_FOUND, INTERRUPTED = 1, 2, 124, 127, 130
-"""The exit statuses of a shell."""
+FAILURE = 1
+USAGE = 2
+TIMED_OUT = 124
+# The exit statuses of a shell.
+NOT_FOUND = 127
+INTERRUPTED = 130
 FOLLOW_LIMIT: Duration = 10 * SECOND
 """The simulated time after which a script ends `watch`, `docker logs -f` and `docker events`."""
 
@@ -22,7 +26,8 @@ class CommandError(Exception):
 
     def __init__(self, message: str, status: int = FAILURE) -> None:
         super().__init__(message)
-        self.message, self.status = message, status
+        self.message = message
+        self.status = status
 
 
 def build_not_simulated_error(what: str) -> CommandError:

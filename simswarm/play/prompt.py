@@ -52,7 +52,8 @@ class _Execution:
     """The output and resource use of the command line that is running."""
 
     def __init__(self, front_end: FrontEnd, session: Session) -> None:
-        self._front_end, self.started = front_end, session.now
+        self._front_end = front_end
+        self.started = session.now
         self.drives_clock_until: Instant | None = None
         self.adapt_to_speed(session)
         self.output_tail = ""
@@ -88,7 +89,8 @@ class Prompt:
         self, playground: Playground, front_end: FrontEnd, node: str | None = None
     ) -> None:
         """Create a prompt on `node`, by default the first one. Call `close` to discard it."""
-        self._playground, self._front_end = playground, front_end
+        self._playground = playground
+        self._front_end = front_end
         self._home_node = node or playground.nodes[0]
         self.node = self._home_node
         """The current node, which `ssh` and `exit` change."""
@@ -145,7 +147,8 @@ class Prompt:
     async def execute(self, text: str) -> int:
         """Run one command, pass its output to the front end, and return its exit status."""
         assert self._execution is None, "a prompt runs one command at a time"
-        text, node = _make_encodable(text), self.node
+        text = _make_encodable(text)
+        node = self.node
         recorded = self._reader.command if isinstance(self._reader, Question) else text
         execution = self._execution = _Execution(self._front_end, self._playground.session)
         try:
@@ -228,7 +231,8 @@ class Prompt:
     async def _run_program(self, name: str, program: Program, call: ShellCall) -> int:
         """Run a program, and turn its exceptions into a message and an exit status."""
         self._check_script_limits()
-        execution, speed = self._execution, self._playground.session.speed
+        execution = self._execution
+        speed = self._playground.session.speed
         if execution is None or execution.abort is not None:
             return INTERRUPTED
         targets: list[str] = []

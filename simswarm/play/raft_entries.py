@@ -53,7 +53,9 @@ def _describe_change(change: ObjectChange, store: Store) -> str:
 
 
 def _describe_service(old: Service, new: Service) -> str | None:
-    name, mode, image = new.spec.name, new.spec.mode, new.spec.task.container.image
+    name = new.spec.name
+    mode = new.spec.mode
+    image = new.spec.task.container.image
     texts = []
     if isinstance(mode, Replicated) and mode != old.spec.mode:
         texts.append(f"scale {name} to {mode.replicas}")

@@ -154,7 +154,8 @@ class RaftHistory:
         self.last_event = host.name, state
 
     def _read_state(self, replica: Replica, previous: MemberState | None) -> MemberState:
-        member, log = replica.consensus.raw.raft, replica.consensus.raw.raft.log
+        member = replica.consensus.raw.raft
+        log = replica.consensus.raw.raft.log
         first = max(log.compacted_index, log.last_index - SHOWN_ENTRIES) + 1
         entries = tuple(self._describe(entry, replica) for entry in log.entries(first))
         overwritten = tuple(

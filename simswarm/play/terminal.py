@@ -45,7 +45,9 @@ class Terminal:
     def __init__(
         self, playground: Playground, output: TextIO, notices: TextIO, *, is_interactive: bool
     ) -> None:
-        self._playground, self._output, self._notices = playground, output, notices
+        self._playground = playground
+        self._output = output
+        self._notices = notices
         self.is_interactive = is_interactive
         self.prompt = Prompt(playground, self)
         self._is_line_open = False

@@ -181,7 +181,8 @@ def _draw_ranges(
     axes: Axes, colour: str, points: Mapping[float, Sample], *, is_ordered: bool
 ) -> None:
     """Shade the 10th to 90th percentile: as a band between neighbors, and otherwise as a mark."""
-    lows, highs = _compute_quantiles(points, 0.1), _compute_quantiles(points, 0.9)
+    lows = _compute_quantiles(points, 0.1)
+    highs = _compute_quantiles(points, 0.9)
     if is_ordered:
         axes.fill_between(list(points), lows, highs, color=colour, alpha=0.15, lw=0)
     known = {

@@ -158,8 +158,10 @@ def _find_cell(axes: Axes) -> Bbox | None:
         return None
     spec = own_spec.get_topmost_subplotspec()
     _, tops, _, rights = spec.get_gridspec().get_grid_positions(axes.figure.figure)
-    xs, ys = [0, *rights[:-1], 1], [1, *tops[1:], 0]
-    columns, rows = spec.colspan, spec.rowspan
+    xs = [0, *rights[:-1], 1]
+    ys = [1, *tops[1:], 0]
+    columns = spec.colspan
+    rows = spec.rowspan
     cell = Bbox.from_extents(xs[columns.start], ys[rows.stop], xs[columns.stop], ys[rows.start])
     return cell.transformed(axes.figure.transSubfigure).padded(-PADDING * axes.figure.dpi / 72)
 
@@ -167,7 +169,8 @@ def _find_cell(axes: Axes) -> Bbox | None:
 def _measure_margins(axes: Axes) -> tuple[float, float]:
     """Return the room that ticks and labels take to the left of the axes and below, in points."""
     points = 72 / axes.figure.dpi
-    y_axis, x_axis = axes.yaxis.get_tightbbox(), axes.xaxis.get_tightbbox()
+    y_axis = axes.yaxis.get_tightbbox()
+    x_axis = axes.xaxis.get_tightbbox()
     left = max(axes.bbox.x0 - y_axis.x0, 0) if y_axis and axes.axison else 0
     below = max(axes.bbox.y0 - x_axis.y0, 0) if x_axis and axes.axison else 0
     return left * points, below * points + PADDING
@@ -210,11 +213,15 @@ def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
 
 def _shrink_into(axes: Axes, cell: Bbox) -> None:
     """Make room for the text inside the cell, as a layout engine would, but move no other axes."""
-    box, used, spec = axes.bbox, axes.get_tightbbox() or axes.bbox, axes.get_subplotspec()
-    left, bottom = max(cell.x0 - used.x0, 0), max(cell.y0 - used.y0, 0)
+    box = axes.bbox
+    used = axes.get_tightbbox() or axes.bbox
+    spec = axes.get_subplotspec()
+    left = max(cell.x0 - used.x0, 0)
+    bottom = max(cell.y0 - used.y0, 0)
     if spec is not None and (left or bottom) and left < box.width and bottom < box.height:
         # Unlike `set_position`, a nested grid survives a later `tight_layout`.
-        widths, heights = (left, box.width - left), (box.height - bottom, bottom)
+        widths = (left, box.width - left)
+        heights = (box.height - bottom, bottom)
         grid = spec.subgridspec(
             2, 2, wspace=0, hspace=0, width_ratios=widths, height_ratios=heights
         )

@@ -16,7 +16,8 @@ class EndingNarrator:
 
     def on_record(self, record: TraceRecord) -> str:
         """Process an `event` record, and return the sentence for its end, or "" if it has none."""
-        id, text = record.get("id"), str(record.get("text"))
+        id = record.get("id")
+        text = str(record.get("text"))
         match record.get("action"), bool(record.get("undone")):
             case "image", False:
                 self._image_changes[id].add(text)

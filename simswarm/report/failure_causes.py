@@ -16,7 +16,8 @@ def describe_cause(failure: TraceRecord, history: RunHistory) -> str:
 
     `history` must contain the trace up to that record.
     """
-    cause, callee = failure.get("cause") or "", failure.get("callee")
+    cause = failure.get("cause") or ""
+    callee = failure.get("callee")
     if not failure.get("callee_down"):
         return cause
     age = failure.get("age" if failure.kind == "traffic.state" else "duration")

@@ -51,7 +51,8 @@ def plot_propagation(
     title = f"{_format_task_label(task)} {verb} at {began:.1f} s: spread on network {task.network}"
     canvas = Canvas(title, ax)
     canvas.notes.append(title)
-    axes, size = canvas.axes, canvas.get_font_size(8)
+    axes = canvas.axes
+    size = canvas.get_font_size(8)
     for change in changes:
         delays = [0.0, *(delay for delay, _ in change[2])]
         (line,) = axes.step(delays, range(len(delays)), where="post", color="0.85", linewidth=0.8)
@@ -90,7 +91,8 @@ def plot_node_views(
     Raises:
         InvalidSpec: The run has no gossip.
     """
-    listings, t = _read_task_listings(records), end if at is None else at
+    listings = _read_task_listings(records)
+    t = end if at is None else at
     attached = {node: None for nodes in listings.attached.values() for node in nodes}
     nodes = sorted(attached, key=lambda node: (node.rstrip("0123456789"), len(node), node))
     tasks = [
@@ -109,7 +111,8 @@ def plot_node_views(
         for x, node in enumerate(nodes)
         if (status := listings.get_entry_status(task, node, t))
     ]
-    x_step, y_step = int(22 * len(nodes) / canvas.width) + 1, len(tasks) // MAX_LABELS + 1
+    x_step = int(22 * len(nodes) / canvas.width) + 1
+    y_step = len(tasks) // MAX_LABELS + 1
     for wanted, (colour, marker, label) in MARKS.items():
         xs = [x for x, _, status in cells if status == wanted]
         ys = [y for _, y, status in cells if status == wanted]
@@ -153,7 +156,8 @@ def plot_stale_entries(
     for number, plotted_status in enumerate(wrong):
         times = sorted(t for (kind, t), delta in deltas.items() if kind == plotted_status and delta)
         counts = list(accumulate((deltas[plotted_status, t] for t in times), initial=0))
-        (colour, _, label), (_, dash) = MARKS[plotted_status], get_line_style(number)
+        (colour, _, label) = MARKS[plotted_status]
+        (_, dash) = get_line_style(number)
         axes.step([0, *times, end], [0, *counts], color=colour, linestyle=dash, label=label)
         steps = zip([0.0, *times], counts, strict=True)
         rows += [{"status": plotted_status, "seconds": t, "entries": count} for t, count in steps]

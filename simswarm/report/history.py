@@ -405,7 +405,8 @@ class RunHistory:
                 _end_span(memory.listings[network], record.get("task"), record.t_ns)
 
     def _on_container_record(self, record: TraceRecord) -> None:
-        task, action = record.get("task"), record.get("action", None)
+        task = record.get("task")
+        action = record.get("action", None)
         container = self.running.get(task)
         if container is None:
             if action == "start":
@@ -429,7 +430,8 @@ class RunHistory:
         elif record.kind == "engine.health":
             self._set_health(container, record, record.get("healthy"))
         elif record.kind == "engine.listen":
-            container.is_listening, container.changed_at = record.get("listening"), record.t_ns
+            container.is_listening = record.get("listening")
+            container.changed_at = record.t_ns
 
     def _set_health(self, container: ContainerSpan, record: TraceRecord, is_healthy: bool) -> None:
         if change := is_healthy - container.is_healthy:

@@ -68,7 +68,8 @@ class LeftBehindDataFinder:
     def _on_container_start(
         self, t: Instant, node: str, data: TraceRecord
     ) -> LeftBehindData | None:
-        service, slot = str(data.get("service")), int(data.get("slot") or 0)
+        service = str(data.get("service"))
+        slot = int(data.get("slot") or 0)
         volumes, folders, unnamed = (
             tuple(data.get(field, ())) for field in ("volumes", "folders", "unnamed")
         )
@@ -107,7 +108,8 @@ class LeftBehindDataFinder:
                 )
         elif unnamed and not is_new and service not in self._reported:
             self._reported[service] = None
-            volumes, folders = unnamed, ()
+            volumes = unnamed
+            folders = ()
             message = f"each new container of {service} gets an empty volume at "
             message += f"{_join_names(unnamed)}, because the volume is anonymous"
         else:

@@ -45,7 +45,8 @@ class FaultyLinks:
         if record.kind == "network.partition":
             peers = _map_nodes_to_other_groups(record.get("groups"))
         else:
-            sources, targets = frozenset(record.get("sources")), frozenset(record.get("targets"))
+            sources = frozenset(record.get("sources"))
+            targets = frozenset(record.get("targets"))
             peers = dict.fromkeys(sources, targets)
             if not record.get("oneway"):
                 peers |= {name: sources.union(peers.get(name, ())) for name in targets}
@@ -94,7 +95,8 @@ class FaultyLinks:
             node: frozenset().union(*(peers.get(node, ()) for peers in cuts)) for node in nodes
         }
         sides: dict[str, int] = {}
-        unassigned, count = set(nodes), 0
+        unassigned = set(nodes)
+        count = 0
         for first in nodes:
             if first in sides:
                 continue

@@ -39,7 +39,8 @@ class MembershipNarrator:
 
     def on_record(self, record: TraceRecord) -> None:
         """Add a line for a member whose status has changed."""
-        subject, action = str(record.get("subject")), str(record.get("action"))
+        subject = str(record.get("subject"))
+        action = str(record.get("action"))
         if action == "add" and record.node == subject:
             # Initial members announce themselves, again if they restart with an empty log.
             if record.t_ns == 0:
@@ -50,7 +51,8 @@ class MembershipNarrator:
         if self._votes == before:  # A new leader may report its predecessor's last change again.
             return
         if record.t_ns != self._changed_at:
-            self._changed_at, self._lines = record.t_ns, []
+            self._changed_at = record.t_ns
+            self._lines = []
         self._lines.append((self._add_line(record.t_ns), f"{subject} {change}"))
         votes = list(self._votes.values())
         count = "" if None in votes else f": {plural(votes.count(True), 'voter')}"

@@ -13,7 +13,8 @@ MAX_NEIGHBOURS = 3
 
 def describe_oom_kill(record: TraceRecord) -> str:
     """Describe a `memory.kill` record: the victim, and the limit or the users of the memory."""
-    victim, limit = format_task_name(record), format_size(record.get("limit"))
+    victim = format_task_name(record)
+    limit = format_size(record.get("limit"))
     if record.get("cause") == "limit":
         return (
             f"{victim} is out of memory on {record.node}: "

@@ -62,7 +62,8 @@ class OutageNarrator:
         history: RunHistory,
     ) -> None:
         """Store the callbacks, which take a time and a sentence; `add_line` also an event id."""
-        self._add_line, self._remove_line = add_line, remove_line
+        self._add_line = add_line
+        self._remove_line = remove_line
         self._history = history
         self._scenario = scenario
         self._dater = OutageDater(scenario)
@@ -128,7 +129,8 @@ class OutageNarrator:
 
     def _report_recovery(self, record: TraceRecord, at: Instant) -> None:
         flow = record.get("flow")
-        began, reported = self._began.pop(flow), self._reported_causes.pop(flow, [])
+        began = self._began.pop(flow)
+        reported = self._reported_causes.pop(flow, [])
         failed_earlier, resumed = self._before_gap.pop(flow, (0, began))
         failed = failed_earlier + record.get("failed")
         duration = (resumed - began) / SECOND + record.get("duration")
@@ -145,18 +147,21 @@ class OutageNarrator:
 
     def _resume_after_chance_gap(self, flow: str, cause: str, at: Instant) -> None:
         """Continue the flow's last outage if nothing but chance separates it from a new failure."""
-        last, interval = self._recoveries.pop(flow, None), self._dater.get_request_interval(flow)
+        last = self._recoveries.pop(flow, None)
+        interval = self._dater.get_request_interval(flow)
         if last is None or cause not in last.failures or self._changed_at > last.at - interval:
             return
         if last.is_chance(at, interval):
             self._remove_line(last.at, last.text)
-            self._began[flow], self._before_gap[flow] = last.began, (last.failed, at)
+            self._began[flow] = last.began
+            self._before_gap[flow] = (last.failed, at)
             self._failures[flow].update(last.failures)
             self._reported_causes[flow] = [*last.reported_causes, cause]
 
     def _describe_flow(self, record: TraceRecord) -> str:
         """Return a readable name for a traffic flow, such as `requests to web via vip`."""
-        flow, service = str(record.get("flow")), record.get("service")
+        flow = str(record.get("flow"))
+        service = record.get("service")
         if flow in self._unnamed_flows:
             return self._unnamed_flows[flow]
         if flow == service:

@@ -72,7 +72,8 @@ class OutageDater:
             return None
         sent = record.t_ns - round(record.get("duration") * SECOND)
         outage.last_sent = max(outage.last_sent, sent)
-        state, outage.undated = outage.undated, None
+        state = outage.undated
+        outage.undated = None
         if state is None:
             return None
         at = _get_recorded_time(state)

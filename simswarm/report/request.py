@@ -64,7 +64,8 @@ def _format_request_summary(
     if request.get("culprit") == "balancer":
         reason = describe_dropped_nodes(scenario, request.get("flow"), request.get("service"))
         return f"{subject}, {sent}, failed {after}: {reason}"
-    error, cause = request.get("error"), describe_cause(request, history)
+    error = request.get("error")
+    cause = describe_cause(request, history)
     if cause in ("", error):
         return f"{subject}, {sent}, failed {after}: {error}"
     return f"{subject}, {sent}, failed {after}: {reword_error(error)}, because {cause}"
@@ -115,7 +116,9 @@ def _describe_call(
 
 def _describe_dns_lookups(call: TraceRecord, added: TraceRecord | None) -> Iterator[str]:
     """Yield a line for each lookup (DNS, load balancer, overlay) on the caller's node."""
-    entry, balancer, address = call.node, call.get("balancer"), call.get("address")
+    entry = call.node
+    balancer = call.get("balancer")
+    address = call.get("address")
     task = address
     if added is not None:
         task = f"{address} ({_format_task_name(added)}, known since {added.t:.1f} s)"

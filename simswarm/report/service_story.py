@@ -94,7 +94,8 @@ class _ServiceState:
 
     def track_exit(self, record: TraceRecord) -> None:
         """Update `exits` for a task's change, which `set_task` must not have recorded yet."""
-        id, desired = str(record.get("task")), record.get("desired")
+        id = str(record.get("task"))
+        desired = record.get("desired")
         slot = _get_slot(record)
         if id not in self.tasks:
             self.created[slot] += 1
@@ -115,7 +116,8 @@ class _ServiceState:
         """Record the replica count and the image of a new spec."""
         is_only_scaled = replicas != self.replicas and image == self.image
         self.is_scaled_during_update = self.updating and is_only_scaled
-        self.replicas, self.image = replicas, image
+        self.replicas = replicas
+        self.image = image
 
     def forget(self, id: str) -> None:
         """Remove a task from the counts, if it is known."""
@@ -228,8 +230,10 @@ class ServiceNarrator:
                     if self._services.get(service.name) is not service:
                         self._services[service.name] = service
                         self._add_line(now, f"{service.name} is back: its removal is lost")
-                    service.replicas, service.image = undo.replicas, undo.image
-                    service.updating, service.iteration = undo.updating, undo.iteration
+                    service.replicas = undo.replicas
+                    service.image = undo.image
+                    service.updating = undo.updating
+                    service.iteration = undo.iteration
         for name in names:
             service = self._get_service_state(name)
             service.settled = service.running == service.wanted
@@ -237,7 +241,8 @@ class ServiceNarrator:
             self._changed.pop(name, None)
 
     def _undo_task_change(self, undo: _TaskUndo) -> None:
-        service, id = undo.service, undo.task
+        service = undo.service
+        id = undo.task
         service.waits.pop(id, None)
         if undo.states is None:
             service.forget(id)
@@ -252,7 +257,8 @@ class ServiceNarrator:
 
     def describe_lost_task_cleanup(self, record: TraceRecord) -> str:
         """Describe the stop of a lost task or the start of its successor; otherwise return ""."""
-        id, action = str(record.get("task")), record.get("action")
+        id = str(record.get("task"))
+        action = record.get("action")
         if not self._lost_tasks or id not in self._task_records:
             return ""
         name = format_task_name(self._task_records[id])
@@ -347,7 +353,8 @@ class ServiceNarrator:
     def on_task(self, record: TraceRecord) -> None:
         """Process a change of a task's state or desired state."""
         service = self._get_service_state(str(record.get("service", "")))
-        state, desired = str(record.get("to")), str(record.get("desired"))
+        state = str(record.get("to"))
+        desired = str(record.get("desired"))
         id = str(record.get("task"))
         self._save_task_state_for_undo(service, record, id)
         previous_state, previous_desired = service.tasks.get(id, ("", desired))
@@ -368,7 +375,9 @@ class ServiceNarrator:
 
     def _track_task_record(self, record: TraceRecord) -> None:
         """Keep a task's latest record, and update the tasks that should run on its node."""
-        id, state, desired = str(record.get("task")), record.get("to"), record.get("desired")
+        id = str(record.get("task"))
+        state = record.get("to")
+        desired = record.get("desired")
         self._task_records[id] = record
         node = str(record.get("assigned"))
         node_tasks = self._old_tasks_by_node.get(node, {})
@@ -464,7 +473,8 @@ class ServiceNarrator:
             self._add_line(record.t_ns, f"{service.name} is scaled {scale}")
         service.set_spec(replicas, str(record.get("image")))
         if action != "remove" and str(record.get("mode")).endswith("-job"):
-            service.is_job, service.settled = True, False
+            service.is_job = True
+            service.settled = False
             service.iteration = record.get("iteration")
             if action != "create":
                 cause = "is updated without changes" if action == "rerun" else "is updated"
@@ -516,7 +526,8 @@ class ServiceNarrator:
     def _identify_task(self, id: str) -> str:
         """Describe a task so that it can't be mistaken for another task of its slot."""
         record = self._task_records[id]
-        name, details = format_task_name(record), f"id {id[:SHORT_ID_LENGTH]}"
+        name = format_task_name(record)
+        details = f"id {id[:SHORT_ID_LENGTH]}"
         if record.get("slot") is None:
             name = str(record.get("service"))
         elif self._is_superseded(id):
@@ -538,7 +549,8 @@ class ServiceNarrator:
     def _save_task_state_for_undo(
         self, service: _ServiceState, record: TraceRecord, task: str
     ) -> None:
-        index, states = int(record.get("index") or 0), service.tasks.get(task)
+        index = int(record.get("index") or 0)
+        states = service.tasks.get(task)
         self._undo.append(_TaskUndo(index, service, task, states, self._task_records.get(task)))
 
     def _save_service_state_for_undo(self, service: _ServiceState, record: TraceRecord) -> None:
@@ -615,7 +627,9 @@ class ServiceNarrator:
             service.has_hidden_failure = True
             return
         service.has_shown_fault = True
-        name, node, state = format_task_name(record), record.get("assigned"), record.get("to")
+        name = format_task_name(record)
+        node = record.get("assigned")
+        state = record.get("to")
         code = record.get("exit_code")
         reason = str(record.get("error") or "")
         reason = reason or (

@@ -268,7 +268,8 @@ class Story:
         self._add_line_with_repeat_limit(record.t_ns, f"conflict {record.get('service')}", text, "")
 
     def _on_broken_connection(self, record: TraceRecord) -> None:
-        service, cause = record.get("service"), record.get("cause")
+        service = record.get("service")
+        cause = record.get("cause")
         text = f"a connection to {service} through {record.node} breaks: {cause}"
         self._add_line_with_repeat_limit(record.t_ns, f"connection {service} {cause}", text, "")
 
@@ -284,7 +285,8 @@ class Story:
         if cleanup := self._services.describe_lost_task_cleanup(record):
             key = f"lost {record.get('service')} {record.get('action')}"
             self._add_line_with_repeat_limit(record.t_ns, key, cleanup, "")
-        task, action = str(record.get("task")), record.get("action")
+        task = str(record.get("task"))
+        action = record.get("action")
         if action == "kill":
             self._kill_times[task] = record.t_ns
         elif action == "stop" and task in self._kill_times:
@@ -297,8 +299,10 @@ class Story:
 
     def _on_gossip_member_change(self, record: TraceRecord) -> None:
         """Report when the first node declares a peer dead, and when all have readmitted it."""
-        subject, state = str(record.get("subject")), record.get("to")
-        dropped_by, text = self._dropped.setdefault(subject, set()), ""
+        subject = str(record.get("subject"))
+        state = record.get("to")
+        dropped_by = self._dropped.setdefault(subject, set())
+        text = ""
         if state in ("dead", "left"):
             if not dropped_by and state == "dead":
                 text = f"gossip: {record.node} declares {subject} dead and forgets its tasks"
@@ -333,7 +337,8 @@ class Story:
         active.discard(None)
         if not active and (self._raft_alone or record.get("targets")):
             return  # `heal: all` and the recovery phase of a hunt also heal an intact network.
-        text, targets = SENTENCES[record.kind](record), record.get("targets")
+        text = SENTENCES[record.kind](record)
+        targets = record.get("targets")
         if groups := record.get("groups"):
             text += " between " + " and ".join(group.replace(",", " ") for group in groups)
         elif record.get("fault") is not None:
@@ -381,9 +386,11 @@ class Story:
         elif self._event in self._concurrent_events and len(self._concurrent_events) > 1:
             pass  # several simultaneous commands could be the cause, so none is named
         elif self._event and 0 <= t - self._event_at <= ATTRIBUTION_WINDOW:
-            remark, self._event = f"event {self._event}", ""
+            remark = f"event {self._event}"
+            self._event = ""
         elif self._event and self._follows_late_response(t):
-            remark, self._event = f"event {self._event} at {self._event_at / SECOND:.1f}s", ""
+            remark = f"event {self._event} at {self._event_at / SECOND:.1f}s"
+            self._event = ""
         insort(self.lines, Line(t, text, remark, **attributes), key=attrgetter("t"))
 
     def _remove_line(self, t: Instant, text: str) -> None:
@@ -432,10 +439,12 @@ class Story:
             self._add_line(record.t_ns, message, "")
 
     def _on_scenario_event(self, record: TraceRecord) -> None:
-        text, id = str(record.get("text", "")), record.get("id") or ""
+        text = str(record.get("text", ""))
+        id = record.get("id") or ""
         ending = self._endings.on_record(record)
         if record.get("undone"):
-            self._event, self._event_at = f"{id} ends" if id else "", record.t_ns
+            self._event = f"{id} ends" if id else ""
+            self._event_at = record.t_ns
             if ending:
                 self._add_line(record.t_ns, ending, self._event)
             if record.get("action") == "crash":
@@ -445,7 +454,8 @@ class Story:
             self._services.on_fault()
         if record.t_ns != self._event_at:
             self._concurrent_events.clear()
-        self._event, self._event_at = str(id), record.t_ns
+        self._event = str(id)
+        self._event_at = record.t_ns
         if record.get("action") in (*COMMANDS, "docker"):
             self._concurrent_events[self._event] = None
         if record.get("action") in REPORTED_BY_EFFECT and not record.get("remark"):
@@ -471,7 +481,8 @@ class Story:
 
     def _on_command_result(self, record: TraceRecord) -> None:
         error = record.get("error") or ""
-        command, event = record.get("method", ""), str(record.get("event") or "")
+        command = record.get("method", "")
+        event = str(record.get("event") or "")
         if (output := self._outputs.get(f"docker {command}")) is not None and not output:
             output += self._output_limiter.select_lines(command, record.get("result") or "")
         if error:
@@ -501,7 +512,8 @@ class Story:
         insort(self.lines, Line(record.t_ns, text, alarm=True), key=attrgetter("t"))
 
     def _on_stuck_update(self, record: TraceRecord) -> None:
-        service, node = record.get("service"), record.get("assigned")
+        service = record.get("service")
+        node = record.get("assigned")
         name = f"{service}.{record.get('slot') or node}"
         fate = f"was sent to {node} and never started" if node else "never got a node"
         if record.get("state") == "starting":
@@ -510,7 +522,8 @@ class Story:
         insort(self.lines, Line(record.t_ns, text, alarm=True, is_timed=True), key=attrgetter("t"))
 
     def _on_secret_driver(self, record: TraceRecord) -> None:
-        error, secret = record.get("message"), record.get("secret")
+        error = record.get("message")
+        secret = record.get("secret")
         if error:
             text = f"secret {secret} isn't provided for {record.get('service')}: "
             self._add_line_with_repeat_limit(
@@ -520,12 +533,15 @@ class Story:
     def _on_volume_operation(self, record: TraceRecord) -> None:
         error = record.get("message")
         if error:
-            volume, action, node = record.get("volume"), record.get("action"), record.node
+            volume = record.get("volume")
+            action = record.get("action")
+            node = record.node
             text = f"{node} can't {action} volume {volume}: {truncate_to_one_line(str(error))}"
             self._add_line_with_repeat_limit(record.t_ns, f"volume {volume} {action}", text)
 
     def _on_task_awaiting_volume(self, record: TraceRecord) -> None:
-        service, volumes = record.get("service"), record.get("volumes")
+        service = record.get("service")
+        volumes = record.get("volumes")
         if volumes:
             text = f"a task of {service} waits on {record.node} for volume {volumes}"
             self._add_line_with_repeat_limit(record.t_ns, f"awaits {service} {volumes}", text)
@@ -538,7 +554,8 @@ class Story:
         self._add_line_with_repeat_limit(record.t_ns, text, text)
 
     def _on_raft_role_change(self, record: TraceRecord) -> None:
-        role, node = record.get("role"), record.node
+        role = record.get("role")
+        node = record.node
         self._managers[node] = None
         if not self._up:
             return
@@ -660,7 +677,8 @@ class Story:
         return f"the old {subject}" if self._history.is_about_old_node(record) else subject
 
     def _on_node_role(self, record: TraceRecord) -> None:
-        subject, role = str(record.get("subject")), record.get("to")
+        subject = str(record.get("subject"))
+        role = record.get("to")
         if record.get("from") is not None:
             # A promoted node may never join the Raft group, so that step has its own line.
             change = "is promoted to manager" if role == "manager" else f"is a {role} now"
@@ -677,7 +695,9 @@ class Story:
         self._add_line(record.t_ns, f"{self._format_node(record)} is removed from the swarm")
 
     def _on_node_state(self, record: TraceRecord) -> None:
-        subject, state, was = self._format_node(record), record.get("to"), record.get("from")
+        subject = self._format_node(record)
+        state = record.get("to")
+        was = record.get("from")
         if state == "down":
             why = f" ({record.get('message')})" if record.get("message") else ""
             count = self._services.count_tasks_on_node(
@@ -693,7 +713,8 @@ class Story:
     def _on_availability_change(self, record: TraceRecord) -> None:
         if record.get("from") is None:
             return
-        subject, to = str(record.get("subject")), str(record.get("to"))
+        subject = str(record.get("subject"))
+        to = str(record.get("to"))
         count = self._services.count_tasks_on_node(
             subject, is_old=self._history.is_about_old_node(record)
         )
@@ -718,7 +739,8 @@ class Story:
 
         The record comes just after a new member's role change, and just before a leaving member's.
         """
-        subject, joins = str(record.get("subject")), record.get("action") != "remove"
+        subject = str(record.get("subject"))
+        joins = record.get("action") != "remove"
         raft_id = record.get("raft_id")
         namesakes = [id for id, name in self._members.items() if name == subject and id != raft_id]
         if joins:
@@ -789,7 +811,8 @@ def find_lines_to_predict(lines: Sequence[Line], records: Iterable[TraceRecord])
     there is no pause between lines that show the same time.
     """
     events = [record.t_ns for record in records if record.kind == "event"]
-    indexes, asked = [], 0
+    indexes = []
+    asked = 0
     for index, (before, line) in enumerate(pairwise(lines), 1):
         happened = bisect_right(events, before.t)
         is_later = line.t > before.t and line.time != before.time
@@ -818,7 +841,8 @@ def format_span(duration: Duration) -> str:
 
 def describe_step_down(record: TraceRecord) -> str:
     """Describe that a leader steps down, with the reason if the record has one."""
-    subject, term = record.get("subject"), record.get("term")
+    subject = record.get("subject")
+    term = record.get("term")
     reasons = {
         "higher_term": f"it sees the higher term {term} in a message from {subject}",
         "transfer": f"it transfers leadership to {subject}",
@@ -832,7 +856,8 @@ def describe_step_down(record: TraceRecord) -> str:
 
 def describe_crash(record: TraceRecord) -> str:
     """Describe the crash or the stop of a node."""
-    node, why = record.node, truncate_to_one_line(str(record.get("reason") or ""))
+    node = record.node
+    why = truncate_to_one_line(str(record.get("reason") or ""))
     if why:
         return f"{node} is stopped by its user" if why == "shutdown" else f"{node} stops: {why}"
     if record.get("containers") is not None:

@@ -213,7 +213,8 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
     for axes in canvas.panels:
         for start, stop in spans:
             axes.axvspan(start, stop, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
-        instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()
+        instants = [t for t, _ in marks]
+        whole_height = axes.get_xaxis_transform()
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
     has_waited = any(record.kind == "swarm.converged" for record in records)
     origin = "had converged" if has_waited else "was up"
@@ -222,10 +223,12 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
         return
     # Events that are too close together for separate labels share a label, such as 3–5.
     labels: dict[float, str] = {}
-    start, first = -inf, 0
+    start = -inf
+    first = 0
     for number, (t, _) in enumerate(marks, 1):
         if canvas.width * (t - start) > 28 * end:
-            start, first = t, number
+            start = t
+            first = number
         labels[start] = f"{first}–{number}" if number > first else str(number)
     top = canvas.panels[0].secondary_xaxis("top")
     top.set_xticks(list(labels), list(labels.values()))
@@ -258,7 +261,8 @@ def build_event_labels(
     marks: list[tuple[float, str]] = []
     last_event = -inf
     for record in records:
-        t, kind = record.t, record.kind
+        t = record.t
+        kind = record.kind
         if kind == "event":
             last_event = t
             name = f"{record.get('id')}: " if record.get("id") else ""

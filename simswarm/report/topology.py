@@ -39,7 +39,8 @@ def plot_topology(cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
     places = _compute_layout(network)
     rows: list[dict[str, Cell]] = []
     for a, b, link in network.graph.edges(data="link"):
-        (x1, y1), (x2, y2) = places[a], places[b]
+        (x1, y1) = places[a]
+        (x2, y2) = places[b]
         is_weak = {a, b} in weak
         axes.plot((x1, x2), (y1, y2), "--" if is_weak else "-", color=FAULT if is_weak else "grey")
         share = 0.5 if y1 == y2 else 0.22  # near the rack, before links cross

@@ -85,7 +85,8 @@ def build_joining_config(cluster: Cluster, name: str) -> NodeConfig:
 
 
 def _build_node_config(cluster: Cluster, machine: Machine) -> NodeConfig:
-    raft, timers = cluster.raft, cluster.long_timers or LongTimers()
+    raft = cluster.raft
+    timers = cluster.long_timers or LongTimers()
     return NodeConfig(
         name=machine.name,
         address=machine.name,
@@ -163,7 +164,8 @@ def allocate_existing_subnets(scenario: Scenario) -> Iterator[str]:
 
     Yield nothing if no stack requests a subnet of the default address pool.
     """
-    pool, requested = IPv4Network(scenario.cluster.address_pool), []
+    pool = IPv4Network(scenario.cluster.address_pool)
+    requested = []
     for stack in scenario.all_stacks:
         for _, network in stack.config.networks:
             for subnet in network.ipam.subnets:

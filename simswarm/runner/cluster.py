@@ -497,7 +497,8 @@ class Cluster:
         (verb,) = action
         instead = "use `yield swarm.env.docker('node update --availability …')`"
         self._env.require_outside_process(f"{verb}(…)", instead)
-        limit, number = self._time + COMMAND_LIMIT, self._inject_action(action)
+        limit = self._time + COMMAND_LIMIT
+        number = self._inject_action(action)
         while self._log.is_running(number) and self._time < limit:
             self._advance_to(self._time + STEP)
         for command in self._log.list_commands(number):

@@ -48,7 +48,9 @@ class CopiedSwarm:
     """
 
     def __init__(self, world: World, view: ClusterView, scenario: Scenario) -> None:
-        self._world, self._view, self._scenario = world, view, scenario
+        self._world = world
+        self._view = view
+        self._scenario = scenario
         self._copy = scenario.copy_of or Copy()
         self._unplaced = {
             name: service.tasks for name, service in self._copy.services.items() if service.tasks
@@ -107,7 +109,8 @@ class CopiedSwarm:
 
     def pause_nodes(self) -> None:
         """Pause the nodes that had to stay active until the copy's tasks were running on them."""
-        cluster, wanted = self._scenario.cluster, self._scenario.unavailable_nodes
+        cluster = self._scenario.cluster
+        wanted = self._scenario.unavailable_nodes
         if wanted != self.get_availability_before_deploy():
             bootstrap = SwarmBootstrap(self._world, cluster, self._view.committed)
             bootstrap.first = next(filter(self._view.truth.is_up, cluster.manager_names))
@@ -183,7 +186,8 @@ class CopiedSwarm:
         return request
 
     def _warn_of_assumed_fix(self, spec: ServiceSpec) -> None:
-        known, container = self._world.images.services.get(spec.name), spec.task.container
+        known = self._world.images.services.get(spec.name)
+        container = spec.task.container
         if known is None or known.matches(container.image, container.command + container.args):
             return
         if known.has_failures:
@@ -198,7 +202,8 @@ class CopiedSwarm:
         return tuple((slot, nodes[name]) for slot, name in self._unplaced.pop(service).items())
 
     def _with_translated_constraints(self, spec: ServiceSpec) -> ServiceSpec:
-        machines, placement = self._scenario.cluster.machines, spec.task.placement
+        machines = self._scenario.cluster.machines
+        placement = spec.task.placement
         hostnames = {machine.name: machine.description.hostname for machine in machines}
         for key, _, value in map(split_constraint, placement.constraints):
             is_subnet = key == "node.ip" and "/" in value
@@ -234,7 +239,8 @@ class CopiedSwarm:
         facts = self._view.committed.services.get(id)
         if facts is None:
             return spec
-        container, running = spec.task.container, facts.service.spec.task
+        container = spec.task.container
+        running = facts.service.spec.task
         if repository(container.image) == repository(running.container.image):
             # the simulated registry doesn't know the platforms of an image
             placement = replace(spec.task.placement, platforms=running.placement.platforms)
@@ -259,7 +265,8 @@ class CopiedSwarm:
         return replace(new, env=tuple(entries))
 
     def _is_same_value(self, service: str, name: str, stored: str, sent: str) -> bool:
-        digits, bare = extract_fingerprint(stored), strip_host_name_hashes(sent)
+        digits = extract_fingerprint(stored)
+        bare = strip_host_name_hashes(sent)
         if digits is None:
             return bare == fingerprint(stored.encode()) or self._is_same_string(stored, sent)
         if sent == stored or digits in (bare, fingerprint(sent.encode())):

@@ -78,10 +78,8 @@ def generate_first_scenario(
         scenario = load_with_missing_files(source, variables)
     except ScenarioErrors:
         scenario = load_with_missing_files(source, {**variables, "cluster.client": NEWEST_CLIENT})
-    writer, head = (
-        _StarterScenarioWriter(scenario),
-        {"name": derive_default_name(str(stack[0])), **paths},
-    )
+    writer = _StarterScenarioWriter(scenario)
+    head = {"name": derive_default_name(str(stack[0])), **paths}
     sections = (
         writer.format_header(head),
         writer.format_declarations(),
@@ -183,7 +181,8 @@ class _StarterScenarioWriter:
             yield f"# one_shot: {format_flow_style((*self._listed, *names))}"
 
     def format_cluster(self) -> Iterator[str]:
-        cluster, assumed = self._scenario.cluster, dict(self._assumed.get("cluster", {}))
+        cluster = self._scenario.cluster
+        assumed = dict(self._assumed.get("cluster", {}))
         if not self.has_cluster:
             yield "# The stack's cluster requirements depend on variables, so runs infer them."
             if cluster.client:

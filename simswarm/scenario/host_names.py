@@ -134,9 +134,11 @@ def _find_mentions(text: str, place: str, own_key: str) -> Iterator[Mention]:
         if "=" in word or word.startswith("-")
     )
     for index, word in enumerate(words):
-        key, before = own_key, words[index - 1] if index else ""
+        key = own_key
+        before = words[index - 1] if index else ""
         if assigned := _SETTING.fullmatch(word):
-            key, word = normalize_key(assigned[1]), assigned[2]
+            key = normalize_key(assigned[1])
+            word = assigned[2]
         elif before.startswith("-") and "=" not in before:
             key = normalize_key(before)
         if _NON_HOST_KEY.search(key):

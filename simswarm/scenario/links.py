@@ -69,9 +69,11 @@ def convert_link_fault(link: FileLinkFault) -> LinkFault:
         case Fixed(span):
             latency = span
         case Uniform(low, high):
-            latency, jitter = (low + high) // 2, jitter + (high - low) // 2
+            latency = (low + high) // 2
+            jitter = jitter + (high - low) // 2
         case Quantiles(p50, p99):
-            latency, jitter = p50, jitter + min(p50, p99 - p50)
+            latency = p50
+            jitter = jitter + min(p50, p99 - p50)
     return LinkFault(
         latency=latency,
         jitter=jitter,

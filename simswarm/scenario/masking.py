@@ -116,7 +116,8 @@ class SecretMasker:
     def _mask_message(self, message: str) -> str:
         # All matches are found first, because one secret may contain or overlap another.
         matches = sorted(self._find_secrets(message), key=lambda at: (at[0], -at[1], at[2]))
-        masked, position = "", 0
+        masked = ""
+        position = 0
         for start, end, replacement in matches:
             if end > position and not self._is_part_of_name(message, start, end):
                 masked += message[position:start] + replacement
@@ -158,7 +159,8 @@ def list_strings(data: object) -> Iterator[str]:
 
 
 def _list_names(spec: ServiceSpec) -> Iterator[str]:
-    container, image = spec.task.container, spec.task.container.image
+    container = spec.task.container
+    image = spec.task.container.image
     yield from (spec.name, image, shorten_image_name(image), repository(image))
     yield from (network.target for network in spec.task.networks)
     yield from (mount.source for mount in container.mounts)

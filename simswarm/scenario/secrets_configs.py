@@ -132,7 +132,8 @@ class StackFiles:
     """Reader for the files that a stack refers to, from disk or from a locked scenario."""
 
     def __init__(self, files: Files, locked: LockedFiles) -> None:
-        self._files, self._locked = files, locked.files
+        self._files = files
+        self._locked = locked.files
         self.budget = files.budget or SizeBudget()
         self.kept: dict[str, dict[str, Any]] = {}
         """The payloads for a locked scenario."""
@@ -187,7 +188,8 @@ def read_payload(
     Raises:
         PayloadReadError: A file can't be read.
     """
-    contents, budget = [], files.budget or SizeBudget()
+    contents = []
+    budget = files.budget or SizeBudget()
     for path in paths:
         try:
             contents.append(files.named.read(path, _KEPT[kind], MAX_BYTES))
@@ -227,7 +229,8 @@ def _redact_env_file(
 
 def _redact_continuation_lines(data: bytes) -> bytes:
     """Redact the continuation lines of multi-line values, which docker parses as variable names."""
-    lines, start = data.split(b"\n"), 0
+    lines = data.split(b"\n")
+    start = 0
     quoted = {
         value.start() + newline.end()
         for value in _QUOTED.finditer(data)

@@ -35,7 +35,8 @@ class MeteredVariables(Mapping[str, str]):
     """Variables whose lookups raise `StackRefusal` once they have exhausted a budget."""
 
     def __init__(self, values: Mapping[str, str], budget: SizeBudget) -> None:
-        self._values, self._budget = values, budget
+        self._values = values
+        self._budget = budget
 
     def __getitem__(self, name: str) -> str:
         value = self._values[name]

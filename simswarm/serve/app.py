@@ -127,7 +127,8 @@ class EngineApp:
             on_control_request: A callback that is awaited after each simulation control request has
                 been handled, before the response is sent.
         """
-        self._targets, self._on_control_request = targets, on_control_request
+        self._targets = targets
+        self._on_control_request = on_control_request
         self._routes = [
             (route.split()[0], compile_path(route.split()[1])[0], handler)
             for route, handler in {**ROUTES, **extra_routes}.items()
@@ -146,7 +147,8 @@ class EngineApp:
 
     async def _serve_request(self, http: Request, send: Send) -> None:
         address, port = http.scope["server"]
-        target, path = self._targets[address if port is None else "tcp"], split_api_version(http)[1]
+        target = self._targets[address if port is None else "tcp"]
+        path = split_api_version(http)[1]
         try:
             if port is not None:
                 _check_host_and_origin(http, target)
@@ -161,7 +163,8 @@ class EngineApp:
         if is_control_path(path):
             await respond(http, send, handle)
             return
-        query, body = dict(http.query_params), decode_body_for_log(content)
+        query = dict(http.query_params)
+        body = decode_body_for_log(content)
         request = ToolRequest(http.method, path, query, body, node, engines.session.now / SECOND)
         await ApiExchange(http, send, engines, request).run(
             partial(_build_http_response, http, handle)
@@ -307,7 +310,8 @@ def _is_polling_request(request: ApiRequest) -> bool:
     """
     if request.http.method != "GET" or request.path in ("/_ping", "/version"):
         return False
-    previous, request.daemon.last_read = request.daemon.last_read, request.path
+    previous = request.daemon.last_read
+    request.daemon.last_read = request.path
     return previous == request.path or _POLLED_PATH.fullmatch(request.path) is not None
 
 
@@ -335,8 +339,10 @@ def _extract_host_name(authority: str) -> str:
 
 def _check_host_and_origin(http: Request, target: SocketTarget) -> None:
     """Refuse TCP requests that may come from a web page, directly or through DNS rebinding."""
-    host, hint = http.headers.get("host", "localhost"), "use --allow-host NAME to allow a host"
-    name, server_names = _extract_host_name(host), (http.scope["server"][0], *target.host_names)
+    host = http.headers.get("host", "localhost")
+    hint = "use --allow-host NAME to allow a host"
+    name = _extract_host_name(host)
+    server_names = (http.scope["server"][0], *target.host_names)
     if not (is_loopback(name) or name in (*server_names, *target.allowed_names)):
         raise ApiError(403, f"the Host header '{host}' does not name this server; {hint}")
     site = http.headers.get("sec-fetch-site", "none")

@@ -149,7 +149,8 @@ class Daemon:
 
         Engines with API 1.42 or later emit `die` last, after the cleanup; older ones emit it first.
         """
-        state, is_die_last = container.state, api.newest >= 42
+        state = container.state
+        is_die_last = api.newest >= 42
         result = {"exitCode": str(state.exit_code)}
         if api.newest >= 43:
             result["execDuration"] = str(((state.ended or 0) - (state.started or 0)) // SECOND)
@@ -163,7 +164,8 @@ class Daemon:
 
     def update_probes(self, host: Host, container: LocalContainer, now: Instant) -> None:
         """Emit the events of a container's health probes up to `now` (simulation kernel time)."""
-        state, rules = container.state, get_version_rules(host.config.description.engine_version)
+        state = container.state
+        rules = get_version_rules(host.config.description.engine_version)
         for probe in container.probes.catch_up(state, rules, now):
             run = {"execID": make_docker_id(state.id, probe.at)}
             for action, extra_attributes in (
@@ -282,7 +284,8 @@ class Engines:
     """The simulated Docker engines of all nodes. Tracks containers by observing the simulation."""
 
     def __init__(self, session: Session, state: ApiState | None = None) -> None:
-        self.session, self.state = session, state or ApiState()
+        self.session = session
+        self.state = state or ApiState()
         session.mask = self.state.mask
         self.hosts = session.world.hosts
         self.faults = ApiFaults()
@@ -347,8 +350,11 @@ class Engines:
         """Convert a trace record about a container or its health into Docker events."""
         if record.kind not in ("engine.container", "engine.health"):
             return
-        host, daemon = self.hosts[record.node], self.state.daemons[record.node]
-        action, task, now = record.get("action", None), record.get("task"), self.session.world.now
+        host = self.hosts[record.node]
+        daemon = self.state.daemons[record.node]
+        action = record.get("action", None)
+        task = record.get("task")
+        now = self.session.world.now
         if action == "create":
             newest = next(reversed(host.engine.containers.values()))
             daemon.containers[newest.id] = LocalContainer(newest, now)
@@ -357,7 +363,8 @@ class Engines:
         if container is None:
             return  # a client has removed it
         daemon.update_probes(host, container, now)
-        state, at = container.state, host.wall(now)
+        state = container.state
+        at = host.wall(now)
         match action:
             case None:  # `engine.health` records have no action.
                 health = "healthy" if state.healthy else "unhealthy"

@@ -76,7 +76,8 @@ def _map_command_line(line: str, convert: Convert) -> str:
     words = split_words(line)
     selection = COMMANDS.select(words)
     assert not isinstance(selection, Help)
-    names, converted = list(selection.parsed.args[:1]), dict[str, str]()
+    names = list(selection.parsed.args[:1])
+    converted = dict[str, str]()
     for flag, values in (*selection.parsed.given.items(), ("args", selection.parsed.args[1:])):
         if flag in ("env", "env-add", "env-rm"):
             converted |= {value: convert(value, "variable") for value in values}

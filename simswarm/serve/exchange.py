@@ -33,7 +33,10 @@ class ApiExchange:
     """One request/response exchange. Methods raise `ClientDisconnect` to abort the connection."""
 
     def __init__(self, http: Request, send: Send, engines: Engines, request: ToolRequest) -> None:
-        self._http, self._send, self._engines, self._request = http, send, engines, request
+        self._http = http
+        self._send = send
+        self._engines = engines
+        self._request = request
         self._open = OpenRequest(request, asyncio.get_running_loop().create_future())
 
     async def run(self, handle: Callable[[], Awaitable[Response]]) -> None:
@@ -99,7 +102,8 @@ class ApiExchange:
         await run_until_disconnect(self._http, wait())
 
     async def _send_response(self, response: Response) -> None:
-        http, interruption = self._http, self._open.interruption
+        http = self._http
+        interruption = self._open.interruption
         self._open.is_stream = isinstance(response, Stream | RawStream)
         if interruption.done() and not self._open.is_stream and not response.body:
             raise ClientDisconnect  # Without a body, the headers would be a complete response.
@@ -114,7 +118,8 @@ class ApiExchange:
         await (run_until_disconnect(http, streaming) if isinstance(response, Stream) else streaming)
 
     async def _stream_response(self, response: Response) -> None:
-        http, interruption = self._http, self._open.interruption
+        http = self._http
+        interruption = self._open.interruption
         sending = asyncio.ensure_future(response(http.scope, http.receive, self._send_asgi_message))
         try:
             await asyncio.wait((sending, interruption), return_when=asyncio.FIRST_COMPLETED)

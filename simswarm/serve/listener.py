@@ -69,7 +69,8 @@ class Listener:
     """A listening socket and the HTTP connections that it has accepted."""
 
     def __init__(self, server: asyncio.Server, state: ServerState) -> None:
-        self._server, self._state = server, state
+        self._server = server
+        self._state = state
 
     @classmethod
     async def start(cls, listening: socket.socket, config: uvicorn.Config) -> Listener:

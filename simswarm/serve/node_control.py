@@ -108,7 +108,8 @@ class NodeControl:
 
     def _find_leader(self) -> ControlApi | None:
         name = self._get_leader_name()
-        leader, view = self._find_running_peer(name), self.engines.session.runner.state
+        leader = self._find_running_peer(name)
+        view = self.engines.session.runner.state
         if leader is None or leader.manager is None:
             return None
         is_reachable = name == self.name or view.can_communicate(self.name, name)
@@ -116,7 +117,8 @@ class NodeControl:
 
     def _find_running_peer(self, name: str) -> Node | None:
         """Return the named node if it is running and in the same swarm; otherwise None."""
-        own, other = self.node.credentials, self.engines.node(name)
+        own = self.node.credentials
+        other = self.engines.node(name)
         if own is None or other is None or other.credentials is None:
             return None
         return other if other.credentials.cluster_id == own.cluster_id else None

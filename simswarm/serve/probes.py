@@ -46,19 +46,22 @@ class ProbeHistory:
 
         For a long healthy period, only the most recent probes are generated.
         """
-        check, started = container.config.health, container.started
+        check = container.config.health
+        started = container.started
         if check is None or started is None or check.is_off or len(check.test) < 2:
             return []
         command = check.test[1:]
         if check.test[0] == "CMD-SHELL":
             command = ("/bin/sh", "-c", *command)
         interval, start_interval = get_probe_intervals(check, rules)
-        new, outcome = deque[HealthProbe](maxlen=HISTORY_LIMIT // 3), None
+        new = deque[HealthProbe](maxlen=HISTORY_LIMIT // 3)
+        outcome = None
         if container.probes is not None:
             new += self._copy_simulated_probes(container, command, check.timeout or CHECK_TIMEOUT)
             if container.unhealthy_at is None:
                 return list(new)
-        at, end = self.log[-1].at if self.log else started, container.ended or now
+        at = self.log[-1].at if self.log else started
+        end = container.ended or now
         start_period_end = started + check.start_period
         while True:
             remaining = start_period_end - at
@@ -90,7 +93,8 @@ class ProbeHistory:
         for result in container.probes or ():
             if self.log and result.at <= self.log[-1].at:
                 continue
-            exit_code, output = int(not result.has_passed), ""
+            exit_code = int(not result.has_passed)
+            output = ""
             if result.has_timed_out:
                 exit_code = -1
                 output = f"Health check exceeded timeout ({format_go_duration(timeout)})"

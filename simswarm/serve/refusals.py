@@ -18,7 +18,8 @@ class RefusingSocket:
 
     def __init__(self, bound: socket.socket) -> None:
         self.faults: Sequence[ActiveFault] = ()
-        self._socket, self._path = bound, bound.getsockname()
+        self._socket = bound
+        self._path = bound.getsockname()
         self._check_and_reset_atime()
         # Other systems, and file systems mounted with `noatime`, don't record the attempt.
         with socket.socket(socket.AF_UNIX) as probe:

@@ -108,7 +108,8 @@ class SecretMask:
         def mask_word(found: re.Match[str]) -> str:
             if not is_secret("", found[0]):
                 return found[0]
-            prefix, value = found[1] or "", self.reveal(found[2])
+            prefix = found[1] or ""
+            value = self.reveal(found[2])
             return prefix + self.add_variable("" if is_secret("", value) else "PASSWORD", value)
 
         if present := sorted((secret for secret in searched if secret in text), key=len):

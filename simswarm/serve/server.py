@@ -92,7 +92,8 @@ class Server:
     """A Docker Engine API server for a simulated swarm and any copies (forks) of that swarm."""
 
     def __init__(self, session: Session, addresses: ListenAddresses) -> None:
-        self.engines, self._addresses = Engines(session), addresses
+        self.engines = Engines(session)
+        self._addresses = addresses
         self._targets: dict[str, SocketTarget] = {}
         """The target of each socket, keyed by Unix socket path, or by `tcp` for TCP."""
         self._app = EngineApp(
@@ -170,7 +171,8 @@ class Server:
         self._targets[str(control_socket(path))] = SocketTarget(engines, is_control_socket=True)
 
     def _add_node_sockets(self) -> None:
-        hosts, directory = self.engines.hosts, self._addresses.folder
+        hosts = self.engines.hosts
+        directory = self._addresses.folder
         if directory is not None:
             for name in list(hosts)[self._nodes :]:
                 self._targets[str(node_socket(directory, name))] = SocketTarget(self.engines, name)
@@ -220,7 +222,9 @@ class Server:
             logging.getLogger(__name__).warning("failed to open a socket: %s", error)
 
     async def _open_tcp(self) -> None:
-        tcp, tls, config = self._addresses.tcp, self._addresses.tls, self._config
+        tcp = self._addresses.tcp
+        tls = self._addresses.tls
+        config = self._config
         assert tcp is not None
         family = socket.AF_INET6 if ":" in tcp[0] else socket.AF_INET
         bound = socket.create_server((tcp[0], self.tcp_port or tcp[1]), family=family)
@@ -267,12 +271,14 @@ class Server:
         self._forks += 1
         main = self._addresses.socket
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
-        end, state = request.session.now, deepcopy(request.engines.state)
+        end = request.session.now
+        state = deepcopy(request.engines.state)
         timestamps = deepcopy(request.session.timestamps)
         session = Session(
             request.session.recorder.build_scenario(request.session.now), request.session.speed
         )
-        session.waiting, session.timestamps = list(request.session.waiting), timestamps
+        session.waiting = list(request.session.waiting)
+        session.timestamps = timestamps
         self._cleanup.callback(session.close)
         while session.now < end:
             session.runner.advance(min(end, session.now + SECOND))

@@ -167,7 +167,8 @@ class Session:
 
     def set_speed(self, speed: float) -> None:
         """Change the simulation speed from now on."""
-        self.speed, self._anchor = speed, (time.monotonic(), self.now)
+        self._anchor = (time.monotonic(), self.now)
+        self.speed = speed
         self._resume_clock()
 
     def _resume_clock(self) -> None:
@@ -195,7 +196,8 @@ class Session:
             if is_behind:
                 # Pause for a new request: it needs several event loop iterations, and each
                 # of them would otherwise wait for a full time slice.
-                has_request, self.has_new_request = self.has_new_request, False
+                has_request = self.has_new_request
+                self.has_new_request = False
                 await asyncio.sleep(TURN_SECONDS if has_request else 0)
                 continue
             with suppress(TimeoutError):
@@ -238,7 +240,8 @@ class Session:
         rate = self.speed * SECOND
         due = self._anchor[1] + int((real - self._anchor[0]) * rate)
         if not -MILLISECOND <= due - self.now <= LAG_LIMIT_SECONDS * rate:
-            self._anchor, due = (real, self.now), self.now
+            due = self.now
+            self._anchor = (real, due)
         return due
 
     def _advance_simulation(self, to: Instant) -> None:
@@ -306,7 +309,8 @@ class Session:
         try:
             with self.keep_clock_running() if is_endless else nullcontext():
                 while True:
-                    ready, parts = parts, []
+                    ready = parts
+                    parts = []
                     for part in ready:
                         yield part
                     await asyncio.sleep(POLL_SECONDS)

@@ -16,7 +16,9 @@ from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 POLL_SECONDS = 0.05
-STDOUT, STDERR, ENGINE_ERROR = 1, 2, 3
+STDOUT = 1
+STDERR = 2
+ENGINE_ERROR = 3
 Chunks = AsyncGenerator[bytes, None]
 
 
@@ -32,7 +34,8 @@ def frame(stream: int, data: bytes, *, tty: bool) -> bytes:
 
 async def run_until_disconnect(http: Request, work: Awaitable[Any]) -> Any:
     """Await `work`; cancel it and raise `ClientDisconnect` if the client disconnects first."""
-    task, disconnect = asyncio.ensure_future(work), asyncio.ensure_future(http.receive())
+    task = asyncio.ensure_future(work)
+    disconnect = asyncio.ensure_future(http.receive())
     try:
         await asyncio.wait((task, disconnect), return_when=asyncio.FIRST_COMPLETED)
         if not task.done():

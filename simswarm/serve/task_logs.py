@@ -17,8 +17,10 @@ class TaskLogs:
     """A client's subscription to the logs of swarm tasks, as used by `docker service logs`."""
 
     def __init__(self, engines: Engines, leader: str, subscription: SubscribeLogs) -> None:
-        self._engines, self._leader = engines, leader
-        self._selector, self._options = subscription.selector, subscription.options
+        self._engines = engines
+        self._leader = leader
+        self._selector = subscription.selector
+        self._options = subscription.options
         self._api = self._get_control_api()
         self._lines_read: dict[str, int] = {}
         """The number of log lines that have already been read, by container id."""
@@ -54,17 +56,20 @@ class TaskLogs:
         return task.id in self._selector.tasks or (has_log and self._selector.matches(task))
 
     def _is_node_available(self, name: str) -> bool:
-        node, view = self._engines.node(name), self._engines.session.runner.state
+        node = self._engines.node(name)
+        view = self._engines.session.runner.state
         if node is None or node.agent is None or not node.agent.is_registered:
             return False
         return name == self._leader or view.can_communicate(name, self._leader)
 
     def _read_new_lines(self, name: str, task: Task) -> tuple[LogLine, ...]:
-        host, status = self._engines.hosts[name], task.status.container
+        host = self._engines.hosts[name]
+        status = task.status.container
         container = None if status is None else host.engine.containers.get(status.id)
         if container is None:
             return ()
-        log, to_client_time = container.log(), self._engines.session.timestamps.to_client_time
+        log = container.log()
+        to_client_time = self._engines.session.timestamps.to_client_time
         new = log[self._lines_read.get(container.id, 0) :]
         self._lines_read[container.id] = len(log)
         lines = [LogLine(host.wall(at), text, is_error) for at, text, is_error in new]

@@ -37,7 +37,8 @@ class Timestamps:
         Earlier simulated times keep their offset from `wall`.
         """
         self._clock = clock
-        self._walls, self._reals = array("q", [wall]), array("q", [clock()])
+        self._walls = array("q", [wall])
+        self._reals = array("q", [clock()])
         self._is_last_fixed = True
         self._ahead: dict[Instant, Instant] = {}
         self.is_used = False
@@ -74,7 +75,8 @@ class Timestamps:
 
     def to_client_time(self, wall: Instant) -> Instant:
         """Convert a time on the nodes' wall clocks to real time, in nanoseconds since 1970."""
-        walls, reals = self._walls, self._reals
+        walls = self._walls
+        reals = self._reals
         self.is_used = True
         if wall > walls[-1] or wall in self._ahead:
             return self._ahead.setdefault(wall, self._clock() + wall - walls[-1])
@@ -83,5 +85,6 @@ class Timestamps:
             return max(0, reals[0] + wall - walls[0])
         if end == len(walls) - 1:
             self._is_last_fixed = True
-        passed, length = wall - walls[end - 1], walls[end] - walls[end - 1]
+        passed = wall - walls[end - 1]
+        length = walls[end] - walls[end - 1]
         return reals[end - 1] - (reals[end - 1] - reals[end]) * passed // length

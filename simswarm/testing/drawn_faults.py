@@ -182,9 +182,11 @@ def check_faults_are_possible(
     Raises:
         InvalidSpec: Hypothesis would have to reject every example.
     """
-    rng, counted = RandomStream(Entropy(0, "/trial")), _list_counted_kinds(kinds)
+    rng = RandomStream(Entropy(0, "/trial"))
+    counted = _list_counted_kinds(kinds)
     for scenario in scenarios:
-        scope, budget = _build_scope(scenario, spared), Budget(scenario, keep_quorum=False)
+        scope = _build_scope(scenario, spared)
+        budget = Budget(scenario, keep_quorum=False)
         for _ in range(TRIAL_DRAWS):
             if _admit(_draw_required_fault(rng, scope, counted), scenario, budget):
                 return
@@ -211,7 +213,8 @@ def draw_fault_events(
     """Draw `minimum` to `maximum` faults for a scenario's nodes and services, in order of time."""
     # each example leaves some kinds out, because one fault often hides another
     enabled_kinds = [kind for kind in kinds if draw(st.booleans())]
-    scope, counted = _build_scope(scenario, spared), _list_counted_kinds(kinds)
+    scope = _build_scope(scenario, spared)
+    counted = _list_counted_kinds(kinds)
     admit = partial(_admit, scenario=scenario, budget=Budget(scenario, keep_quorum=False))
     drawn_faults: list[list[EventData]] = []
     missing = minimum
@@ -222,7 +225,8 @@ def draw_fault_events(
             if missing and kind in counted:
                 missing -= 1
     # Required faults are added only now, so that shrinking can remove any fault but the cause.
-    rng, redraws = RandomStream(HypothesisRandomSource(draw)), 0
+    rng = RandomStream(HypothesisRandomSource(draw))
+    redraws = 0
     while missing:
         assume(redraws < MAX_REDRAWS)
         events = _draw_required_fault(rng, scope, counted)
@@ -274,7 +278,8 @@ def _draw_optional_fault(
 
 def _draw_required_fault(rng: RandomStream, scope: Scope, kinds: Sequence[Kind]) -> list[EventData]:
     """Draw a fault; if the chosen variant has no target, try other variants of that kind."""
-    slot, forms = _draw_time_slot(rng), rng.choice(kinds).forms
+    slot = _draw_time_slot(rng)
+    forms = rng.choice(kinds).forms
     for form in (rng.choice(forms), *forms):
         if events := form(rng, scope, slot):
             return events

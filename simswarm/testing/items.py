@@ -131,7 +131,8 @@ class ScenarioItem(pytest.Item):
         command = f"simswarm run {shlex.quote(make_relative_to_cwd(self.path))}"
         if self.seed is not None:
             command += f" --seed {self.seed}"
-        bundle, warnings = None, list[str]()
+        bundle = None
+        warnings = list[str]()
         if self.run is not None:
             warnings += self.run.scenario.origin.file_warnings
             folder = get_runs_directory(self.config)

@@ -361,7 +361,8 @@ def _build_report_lines(item: pytest.Item, error: BaseException | None) -> tuple
         words.append(f"--simswarm-seed={seed}")
     if example := failures.get_last_example():
         words.append(f"--simswarm-example={example}")
-    folder, command = failures.get_runs_directory(item.config), shlex.join(words)
+    folder = failures.get_runs_directory(item.config)
+    command = shlex.join(words)
     lines = []
     omitted = bundles = 0
     for number, source in enumerate(sources, 1):

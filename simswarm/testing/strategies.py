@@ -170,7 +170,8 @@ def scenarios(
         ...     simulate(scenario)
         >>> test_swarm_recovers()
     """
-    managers, workers = list_sizes("managers", managers), list_sizes("workers", workers)
+    managers = list_sizes("managers", managers)
+    workers = list_sizes("workers", workers)
     _check_argument_types(cluster, max_services, settle)
     _check_conflicts(cluster or {}, max_services, env, has_stack=stack is not None)
     if max_services is None:
@@ -348,9 +349,11 @@ def _add_events_and_recovery(
         expected["within"] = format_duration(bound)
     if settle is not None:
         # without services there is nothing to converge
-        kind, name = "converged", "it converges"
+        kind = "converged"
+        name = "it converges"
         if "stack" not in parts:
-            kind, name = "leader_elected", "it has a leader"
+            kind = "leader_elected"
+            name = "it has a leader"
         name += " once healed" if events else ""
         parts = {**parts, "expect": [{"name": name, kind: expected}]}
     return parts

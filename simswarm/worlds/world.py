@@ -380,7 +380,8 @@ class World(ABC):
             NotFound: no such node.
             InvalidSpec: a negative delay, or a probability outside 0 to a million.
         """
-        from_, to = _as_name_tuple(sources), _as_name_tuple(targets)
+        from_ = _as_name_tuple(sources)
+        to = _as_name_tuple(targets)
         self._flatten_and_validate_names(from_, to)
         _validate_link_fault(link)
         fault = self._faults.shape(from_, to, link, oneway=oneway, only=only)

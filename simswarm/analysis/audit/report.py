@@ -208,7 +208,8 @@ class Report:
         }
 
     def _fix_to_json(self, fix: Fix, service: str | None) -> JsonObject:
-        changes, origin = fix.changes, find_origin(self.origins, service)
+        changes = fix.changes
+        origin = find_origin(self.origins, service)
         return {
             "text": fix.description,
             "override": _build_stack_file(origin.select(changes.override), origin.version),
@@ -301,7 +302,8 @@ def _list_incomplete_cells(setup: Setup, observations: Observations) -> Iterator
     # An interrupted audit has no observation for some of its experiments.
     planned = [] if setup.baseline is None else list_experiments(setup)
     for experiment in dict.fromkeys((*planned, *observations)):
-        column, observation = get_report_column(experiment), observations.get(experiment)
+        column = get_report_column(experiment)
+        observation = observations.get(experiment)
         if not column:
             continue
         has_result = observation is not None and not observation.incomplete_reason

@@ -124,7 +124,8 @@ class ExperimentRunner:
         The first seed with which the stack starts becomes the seed of the other experiments.
         """
         self.run(results, [Baseline()])
-        first, setup = results.observations.pop(Baseline()), results.setup
+        first = results.observations.pop(Baseline())
+        setup = results.setup
         pending = [
             setup.profiles[name] for name, effect in first.services.items() if effect.pending
         ]

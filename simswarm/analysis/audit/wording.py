@@ -93,7 +93,8 @@ def describe_fault(experiment: Experiment) -> str:
 
 def describe_outcome(finding: Finding) -> str:
     """Return what the run of a finding has recorded, such as `web was down for 7 s`."""
-    name, effect = finding.service, finding.effect
+    name = finding.service
+    effect = finding.effect
     if name is None:
         return "the swarm had no leader"
     match finding.check, finding.experiment:

@@ -23,7 +23,8 @@ from simswarm.swarm.base.json_types import JsonValue
 from simswarm.swarm.base.printable import printable
 
 EXIT_CODES = {"linearizable": 0, "not linearizable": 1, "unknown": 3}
-USAGE, INTERRUPTED = 2, 130
+USAGE = 2
+INTERRUPTED = 130
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -85,7 +85,8 @@ class IndeterminateOperations:
         Return the operation's bit in the bit set `used_bits`, or 0 if the group has no unused
         operation that starts before the position `frontier`.
         """
-        starts, first = self._starts[group], self._first_bits[group]
+        starts = self._starts[group]
+        first = self._first_bits[group]
         count = (used_bits >> first & self._masks[group]).bit_length()
         if count < len(starts) and starts[count] < frontier:
             return 1 << (first + count)

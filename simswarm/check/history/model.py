@@ -337,7 +337,8 @@ def is_prefix(value: Frozen, longer_value: Frozen) -> bool:
         return _contains_appended_values(longer_value, value.pieces)
     if isinstance(value, str):
         return isinstance(longer_value, str) and longer_value.startswith(value)
-    items, all_items = _get_list_items(value), _get_list_items(longer_value)
+    items = _get_list_items(value)
+    all_items = _get_list_items(longer_value)
     if items is None or all_items is None:
         return value == longer_value
     return all_items[: len(items)] == items

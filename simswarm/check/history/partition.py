@@ -123,7 +123,8 @@ def _rank_operations(
         if operation.end is not None:
             events.append((operation.end, 1, index))
     events.sort()
-    starts, ends = [0] * len(key_operations), [0] * len(key_operations)
+    starts = [0] * len(key_operations)
+    ends = [0] * len(key_operations)
     order: list[int] = []
     for position, (_, is_end, index) in enumerate(events):
         if is_end:

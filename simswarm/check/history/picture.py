@@ -54,7 +54,8 @@ def format_failure(verdict: Verdict, lines: Sequence[int]) -> str:
     count = len(window.operations)
     subject = "this operation" if count == 1 else f"these {count} operations"
     text = [f"key {format_value(window.key)}: no valid order for {subject}, from {begin} to {end}"]
-    around, omitted = window.around, 0
+    around = window.around
+    omitted = 0
     if len(around) > MAX_OVERLAPPING:
         omitted = len(around) - MAX_OVERLAPPING
         around = around[-MAX_OVERLAPPING:]

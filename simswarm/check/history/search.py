@@ -104,7 +104,8 @@ class Search:
             bits |= settled
             # Shift out the run of completed operations at the low end (rule 1).
             run = (~bits & (bits + 1)).bit_length() - 1
-            low, bits = low + run, bits >> run
+            low = low + run
+            bits = bits >> run
             if low == last:
                 return SearchResult.LINEARIZABLE
             if frontier > self.furthest:
@@ -122,9 +123,15 @@ class Search:
         The result consists of a bit set of the read-only operations that take effect immediately,
         the frontier, and the indexes of the candidates for the next step.
         """
-        starts, ends, groups, last = self._starts, self._ends, self._groups, len(self._starts)
-        is_read_only, after = self._is_read_only, self._transitions.apply_action
-        frontier, settled, known = NEVER, 0, completed_bits
+        starts = self._starts
+        ends = self._ends
+        groups = self._groups
+        last = len(self._starts)
+        is_read_only = self._is_read_only
+        after = self._transitions.apply_action
+        frontier = NEVER
+        settled = 0
+        known = completed_bits
         first: dict[int, int] = {}
         while True:
             bit = ~known & (known + 1)  # The lowest unset bit.

@@ -109,10 +109,8 @@ class _WindowSearch:
         if self._steps_left <= 0:
             self.reached_limit = True
             return False
-        required, (early, late) = (
-            self._get_required_operations(window),
-            self._find_overlapping_operations(window),
-        )
+        required = self._get_required_operations(window)
+        (early, late) = self._find_overlapping_operations(window)
         roots = self._find_start_values(window, (*early, *late))
         search = Search(self._timeline.register, roots, [*early, *required], late, len(early))
         outcome = search.run(self._steps_left)
@@ -141,8 +139,10 @@ class _WindowSearch:
         The first list contains the operations that end within the window. The second contains those
         that end later or have an unknown outcome. Both are sorted by start.
         """
-        timeline, (begin, end, _) = self._timeline, window
-        first, stop = bisect_left(self._starts, begin), bisect_right(self._starts, end)
+        timeline = self._timeline
+        (begin, end, _) = window
+        first = bisect_left(self._starts, begin)
+        stop = bisect_right(self._starts, end)
         index = first - 1
         reaching: list[RankedOperation] = []
         while index >= 0 and timeline.max_ends[index] >= begin:
@@ -205,7 +205,8 @@ def find_shortest_window(timeline: Timeline, valid_until: int, step_limit: int) 
             shorter = windows.build_suffix_window(best_size - 1, inside, end)
             if not windows.is_non_linearizable(shorter):
                 break
-            best_size, best_window = best_size - 1, shorter
+            best_size = best_size - 1
+            best_window = shorter
     shortest = not windows.reached_limit
     tight = windows.trim_window_start(best_window)
     return windows.to_failing_window(
@@ -245,9 +246,11 @@ def _find_first_failing_index(count: int, fails: Callable[[int], bool]) -> int:
     `fails` must be monotonic, and true for the last index. Small indexes are cheaper to test, so
     this uses exponential search followed by binary search.
     """
-    last_passing, probe = -1, 0
+    last_passing = -1
+    probe = 0
     while probe < count - 1 and not fails(probe):
-        last_passing, probe = probe, 2 * probe + 1
+        last_passing = probe
+        probe = 2 * probe + 1
     return bisect_left(range(count), True, last_passing + 1, min(probe, count - 1), key=fails)
 
 

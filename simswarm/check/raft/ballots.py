@@ -70,7 +70,8 @@ class VoteTracker:
         """Check the term and vote that a member writes against its previous write."""
         stored = self._stored.setdefault(member, _StoredVote())
         self._check_term_and_vote(member, stored.written, state, "wrote")
-        stored.written, stored.token = state, token
+        stored.written = state
+        stored.token = token
 
     def on_boot(self, member: str, term: int, vote: int) -> None:
         """Check that a restarted member has recovered its last durable term and vote."""
@@ -80,7 +81,8 @@ class VoteTracker:
         stored = self._stored.setdefault(member, _StoredVote())
         state = HardState(term, vote, 0)
         self._check_term_and_vote(member, stored.durable, state, "restarted with")
-        stored.written, stored.token = state, 0
+        stored.written = state
+        stored.token = 0
 
     def on_send(self, member: str, send: Send, durable_token: Token) -> None:
         """Record the vote in an outgoing `RequestVoteReply` or `RequestVote` (a self-vote).

@@ -66,7 +66,8 @@ class TrackedDisk:
         """
         for record in heads:
             if type(record) is HardState:
-                self.hard, self.hard_token = record, token
+                self.hard = record
+                self.hard_token = token
             elif type(record) is EntryHeader:
                 offset = record.index - self.floor - 1
                 del self.entries[offset if offset > 0 else 0 :]
@@ -74,7 +75,8 @@ class TrackedDisk:
                     self.entries.append(token)
             else:
                 assert type(record) is SnapshotHeader
-                self.floor, self.snapshot_token = record.index, token
+                self.floor = record.index
+                self.snapshot_token = token
                 self.entries.clear()
 
 
@@ -117,7 +119,9 @@ class DurableBeforeAcknowledged(Invariant):
         if disk is None or write.file != WAL:
             return
         if write.mode is not WriteMode.APPEND:
-            disk.floor, disk.snapshot_token, disk.entries = 0, 0, []
+            disk.floor = 0
+            disk.snapshot_token = 0
+            disk.entries = []
         disk.add_records(
             decode_record_headers(write.records) if heads is None else heads, write.token
         )

@@ -129,7 +129,8 @@ class RaftRules:
         boot. A lower index after the boot means that it has lost its disk.
         """
         member = self._members[name] = TrackedMember(name, raft)
-        self._names[raft.id], self._ids[name] = name, raft.id
+        self._names[raft.id] = name
+        self._ids[name] = raft.id
         self._ballots.on_crash(name)
         if self._durability.get_durable_index(name) < previous_durable_index:
             self._lost_disk[name] = None
@@ -179,7 +180,8 @@ class RaftRules:
         if raft.role is not Role.LEADER:
             member.led_term = 0
         elif led_term != raft.term:
-            member.led_term, member.last = raft.term, log.last_index
+            member.led_term = raft.term
+            member.last = log.last_index
             member.matches.clear()
         elif log.last_index != member.last:
             self._rules["leader append-only"].checked += 1
@@ -257,7 +259,9 @@ class RaftRules:
                 f"and last index {log.last_index}; expected applied <= commit <= last"
             )
             self._report_violation("log indexes never decrease", message)
-        applied, member.commit, member.applied = member.applied, log.committed, log.applied
+        applied = member.applied
+        member.commit = log.committed
+        member.applied = log.applied
         if log.committed > self._committed:
             self._committed = log.committed
             self._check_new_commit(member, led_term, applied)
@@ -267,7 +271,8 @@ class RaftRules:
 
         `applied` is the manager's applied index before this step.
         """
-        raft, index = member.raft, self._committed
+        raft = member.raft
+        index = self._committed
         if self._is_forced:
             self._is_forced = False
             return
@@ -282,7 +287,8 @@ class RaftRules:
                 "commits need a current-term entry", f"{message} of term {entry_term}", index
             )
         self._rules["committed entries are durable"].checked += 1
-        now, before = raft.membership, member.membership or raft.membership
+        now = raft.membership
+        before = member.membership or raft.membership
         is_durable = is_quorum(before, self._find_durable_voters(before, index))
         if (
             not is_durable

@@ -212,7 +212,10 @@ class RaftSafety:
         if log is None or write.file != WAL:
             return
         if write.mode is not WriteMode.APPEND:
-            log.floor, log.base, log.known, log.chain = 0, 0, True, []
+            log.floor = 0
+            log.base = 0
+            log.known = True
+            log.chain = []
         self._append_records(log, write.records, heads)
 
     def on_step(self, manager: str, raft: Raft) -> None:
@@ -357,7 +360,8 @@ def _filter_valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[
             payloads.append(payload)
             valid.append(head)
         elif type(head) is SnapshotHeader:
-            payloads, valid = [payload], [head]
+            payloads = [payload]
+            valid = [head]
     return payloads, valid
 
 

@@ -183,7 +183,8 @@ class AddressesAreUnique(HistoryInvariant):
 
 def _leaves_addresses_unchanged(change: Change) -> bool:
     """Return True if a change leaves the addresses of a task or node unchanged (the fast path)."""
-    item, old = change.object, change.old if type(change) is Updated else None
+    item = change.object
+    old = change.old if type(change) is Updated else None
     if type(item) is Task:
         return _get_active_attachments(item) == (
             _get_active_attachments(old) if type(old) is Task else ()

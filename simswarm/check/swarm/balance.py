@@ -153,7 +153,8 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         """Check that new tasks were not placed on a node much busier than another eligible node."""
         self.checked += 1
         sample_task = next(iter(tasks.values()))[0]
-        on_nodes, nodes = self._counts[sample_task.service_id], self._history.nodes
+        on_nodes = self._counts[sample_task.service_id]
+        nodes = self._history.nodes
         levels = [
             key
             for preference in sample_task.spec.placement.preferences
@@ -173,7 +174,8 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         for id in nodes:
             task = tasks[chosen][-1]
             depth = tree.find_first_differing_level(chosen, id)
-            chosen_branch, other_branch = tree.get_branch(chosen, depth), tree.get_branch(id, depth)
+            chosen_branch = tree.get_branch(chosen, depth)
+            other_branch = tree.get_branch(id, depth)
             if tree.counts[other_branch] > tree.counts[
                 chosen_branch
             ] - 2 or not self._is_node_eligible(id, task):
@@ -201,11 +203,9 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         """
         if other_node not in new_tasks_by_node:
             return False
-        (task, *_), new, turns = (
-            new_tasks_by_node[chosen_node],
-            len(new_tasks_by_node[chosen_node]),
-            len(new_tasks_by_node[other_node]),
-        )
+        (task, *_) = new_tasks_by_node[chosen_node]
+        new = len(new_tasks_by_node[chosen_node])
+        turns = len(new_tasks_by_node[other_node])
         on_nodes = self._counts[task.service_id]
         for id in self._history.nodes:
             if id in (chosen_node, other_node):

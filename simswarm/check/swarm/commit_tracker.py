@@ -56,7 +56,8 @@ class CommitTracker:
 
     def on_record(self, record: TraceRecord) -> None:
         """Follow a change of the Raft group."""
-        stream, node = self.stream, record.node
+        stream = self.stream
+        node = record.node
         if record.kind == "node.manager" and record.get("action") == "start":
             was_tracked = stream.is_tracking(node)
             stream.start_or_stop_tracking_manager(node, record.get("members", ()))

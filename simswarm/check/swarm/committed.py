@@ -139,7 +139,8 @@ class CommittedStream:
         """Reset the stream for a new swarm. Return False if the old swarm still has managers."""
         if self._applied_indexes:
             return False
-        self.index, self._tracked_managers = 0, None
+        self.index = 0
+        self._tracked_managers = None
         self._recent.clear()
         return True
 

@@ -156,8 +156,12 @@ class CommittedHistory:
             # entries that are committed with a new leader's first one come from its predecessor
             self.leadership, self.led_since = self._last_election
         self._previous.clear()
-        self.task_changes, self.other_changes = [], []
-        self.created, self.assigned, self.stopped, self.deleted = [], [], [], []
+        self.task_changes = []
+        self.other_changes = []
+        self.created = []
+        self.assigned = []
+        self.stopped = []
+        self.deleted = []
         for change in changes:
             item = change.object
             if type(item) is not Task:
@@ -170,7 +174,8 @@ class CommittedHistory:
 
     def _on_non_task_change(self, change: Change, now: Instant) -> None:
         self.other_changes.append(change)
-        item, is_deleted = change.object, type(change) is Deleted
+        item = change.object
+        is_deleted = type(change) is Deleted
         match item:
             case Service():
                 _put_or_delete_object(self.services, item.id, item, is_deleted=is_deleted)

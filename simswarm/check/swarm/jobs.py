@@ -96,7 +96,8 @@ class JobsStayWithinLimits(HistoryInvariant):
         In a global job, no two tasks may share a node.
         """
         self.checked += 1
-        name, mode = job.spec.name, job.spec.mode
+        name = job.spec.name
+        mode = job.spec.mode
         tasks = [
             task
             for task in self._history.get_service_tasks(job.id)

@@ -144,7 +144,8 @@ class NodesForgetDeletedTasks(HistoryInvariant):
         if len(agent.tasks) <= history.count_tasks_on_node(agent.node_id):
             self._stale.pop(agent.node_id, None)
             return
-        before, now = self._stale.get(agent.node_id, {}), history.now
+        before = self._stale.get(agent.node_id, {})
+        now = history.now
         stale = {
             task.id: before.get(task.id, now)
             for task in agent.tasks

@@ -157,7 +157,8 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
         Swarm deletes all tasks of an abandoned slot regardless of their state, even if the slot
         gets a new task at the same moment.
         """
-        slot, reused = get_slot_key(new_task), self._reused
+        slot = get_slot_key(new_task)
+        reused = self._reused
         others = self._history.get_slot_siblings(new_task)
         if others and not any(map(is_desired, others)):
             reused.pop(slot, None)
@@ -220,7 +221,8 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
 
     def _check_removal_order(self, service: Service, new_task_ids: Container[str]) -> None:
         """Check that a scale-down removed tasks in the order that Swarm specifies."""
-        history, slots = self._history, dict[int, list[Task]]()
+        history = self._history
+        slots = dict[int, list[Task]]()
         for task in history.get_service_tasks(service.id):
             if (
                 task.id not in new_task_ids
@@ -296,7 +298,8 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
 
     def on_deadline(self, key: str) -> None:
         """Check that a changed node no longer has tasks that it is not eligible to run."""
-        node, tasks_at_change = self._history.nodes.get(key), self._tasks_at_change.pop(key, set())
+        node = self._history.nodes.get(key)
+        tasks_at_change = self._tasks_at_change.pop(key, set())
         if node is None:
             self._check_removed_node(key)
         elif node.spec.availability != Availability.PAUSE:
@@ -382,7 +385,8 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
     def on_deadline(self, key: str) -> None:
         """Report a violation if a slot's task history was not pruned to the limit in time."""
-        history, due = self._history, self._due.pop(key, None)
+        history = self._history
+        due = self._due.pop(key, None)
         if due is None or due.leadership != history.elections():
             return
         remaining = sum(id in history.tasks for id in due.ended)
@@ -394,7 +398,8 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
     def _get_history_limit(self, service_id: str) -> int:
         """Return a service's task history limit, or a negative number if it is unlimited."""
-        service, cluster = self._history.services.get(service_id), self._history.cluster
+        service = self._history.services.get(service_id)
+        cluster = self._history.cluster
         if service is None or service.job is not None or cluster is None:
             return -1
         policy = service.spec.task.restart
@@ -423,14 +428,16 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
     def _update_heartbeat_period(self) -> None:
         history = self._history
         if self._leadership != history.leadership:
-            self._leadership, self._shortest_period = history.leadership, self._period
+            self._leadership = history.leadership
+            self._shortest_period = self._period
         if history.cluster is not None:
             self._period = history.cluster.spec.dispatcher_heartbeat
         self._shortest_period = min(self._shortest_period, self._period)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         self._update_heartbeat_period()
-        history, period = self._history, self._shortest_period
+        history = self._history
+        period = self._shortest_period
         for change in history.other_changes:
             node = change.object
             if not isinstance(change, Updated) or not isinstance(node, Node):

@@ -57,7 +57,8 @@ class ReservationsFitNodeCapacity(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task in self._history.assigned:
             self.checked += 1
-            node, requested = self._history.nodes.get(task.node_id), task.spec.reservations
+            node = self._history.nodes.get(task.node_id)
+            requested = task.spec.reservations
             if node is None or node.description is None:
                 continue
             if not (requested.nano_cpus or requested.memory_bytes):
@@ -270,7 +271,8 @@ def task_fits_on_node(history: CommittedHistory, task: Task, node: Node) -> bool
         return False  # only the scheduler knows which volumes are available on the node
     if not (requested.nano_cpus or requested.memory_bytes or requested.generic):
         return True
-    capacity, others = node.description.resources, list(history.get_active_node_tasks(node.id))
+    capacity = node.description.resources
+    others = list(history.get_active_node_tasks(node.id))
     reservations = [other.spec.reservations for other in others if other.id != task.id]
     return (
         not requested.generic  # only the scheduler tracks named and counted resources

@@ -186,7 +186,8 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
         same_leader = replacement.leadership == history.leadership
         self.checked += 1
         # clocks may jump and commits take time, so all measurements must agree
-        started_at, delay = replacement.new.meta.created_at, replacement.delay
+        started_at = replacement.new.meta.created_at
+        delay = replacement.delay
         if not same_leader:  # a new leader counts the waiting task's delay from its last status
             started_at = min(started_at, task.status.applied_at or task.status.timestamp)
             delay = min(delay, get_restart_delay(task))
@@ -260,7 +261,8 @@ class RestartsFollowPolicy(HistoryInvariant):
 
     def _check_restart_limit(self, new_task: Task, old_task: Task, policy: RestartPolicy) -> None:
         self.checked += 1
-        key, version = get_slot_key(new_task), new_task.spec_version
+        key = get_slot_key(new_task)
+        version = new_task.spec_version
         recorded, times = self._restarts.get(key, (version, []))
         if recorded != version:
             times = []
@@ -394,7 +396,8 @@ class NoReplacementWithoutReason(HistoryInvariant):
     def _check_rejected_task(self, task: Task) -> None:
         """Report a violation if a running task was rejected although its node is still eligible."""
         history = self._history
-        node, service = history.nodes.get(task.node_id), history.services.get(task.service_id)
+        node = history.nodes.get(task.node_id)
+        service = history.services.get(task.service_id)
         if node is None or node.description is None or task.volumes:
             return
         placement = task.spec.placement if service is None else service.spec.task.placement
@@ -402,10 +405,8 @@ class NoReplacementWithoutReason(HistoryInvariant):
             return
         # ended tasks count as long as they were meant to run
         node_tasks = [other for other in history.get_all_node_tasks(node.id) if is_desired(other)]
-        reservations, capacity = (
-            [other.spec.reservations for other in node_tasks],
-            node.description.resources,
-        )
+        reservations = [other.spec.reservations for other in node_tasks]
+        capacity = node.description.resources
         if any(other.generic for other in node_tasks):
             return  # Docker 20.10 rejects tasks with named resources that the node still has
         self.checked += 1

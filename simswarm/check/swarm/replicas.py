@@ -155,7 +155,8 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         `key` is the id of the service or node.
         """
         history = self._history
-        service, node = history.services.get(key), history.nodes.get(key)
+        service = history.services.get(key)
+        node = history.nodes.get(key)
         if service is not None:
             if isinstance(service.spec.mode, Replicated):
                 self._check_replicas(service, service.spec.mode.replicas)
@@ -190,7 +191,9 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         Swarm reconciles a global job with the nodes only when the job or the leader changes.
         """
         self.checked += 1
-        history, mode, current = self._history, job.spec.mode, list[Task]()
+        history = self._history
+        mode = job.spec.mode
+        current = list[Task]()
         for task in history.get_service_tasks(job.id):
             if not is_desired(task):
                 continue
@@ -287,7 +290,8 @@ class DelayedTasksAreStarted(HistoryInvariant):
         """The ids of tasks that were assigned after an update may already have read their slot."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        waits, history = self._waits, self._history
+        waits = self._waits
+        history = self._history
         for task, old, is_deleted in history.task_changes:
             if is_deleted:
                 self._placed_late.discard(task.id)
@@ -360,7 +364,8 @@ class DelayedTasksAreStarted(HistoryInvariant):
         Its predecessor may have stopped only a moment ago, so the task is late only if it was
         already free to start at the previous check.
         """
-        history, wait = self._history, self._waits[key]
+        history = self._history
+        wait = self._waits[key]
         task = history.tasks[key]
         has_failed = task.status.state > TaskState.COMPLETE
         if has_failed and task.job_iteration is not None and history.elections() != wait.leadership:

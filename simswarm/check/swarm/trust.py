@@ -72,7 +72,8 @@ class NodesTrustEachOther(HistoryInvariant):
             or get_node_id(target) not in nodes
         ):
             return
-        chain, trust = source.port.chain, target.port.trust
+        chain = source.port.chain
+        trust = target.port.trust
         if not chain or not trust:
             return  # one of them has just joined and is about to use its certificate
         try:
@@ -112,7 +113,8 @@ class RemovedNodesAreNotServed(HistoryInvariant):
         removed = self._removed.get(manager)
         if removed is None:
             return
-        since, now = removed.get(get_node_id(target)), self._history.now
+        since = removed.get(get_node_id(target))
+        now = self._history.now
         if since is None or since == now:  # the message may have been in flight already
             return
         message = codec.decode(frame)
@@ -130,7 +132,8 @@ class DemotedManagersDeleteTheirState(HistoryInvariant):
         node = host.node
         if not isinstance(node, Node) or node.manager is not None:
             return
-        credentials, membership = node.credentials, node.lifecycle.membership
+        credentials = node.credentials
+        membership = node.lifecycle.membership
         if credentials is None or credentials.role is not NodeRole.WORKER:
             return
         self.checked += 1

@@ -98,7 +98,8 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
                 self._check_state_transition(change.object, change.old)
 
     def _check_state_transition(self, service: Service, old_service: Service) -> None:
-        previous, now = get_update_state(old_service), get_update_state(service)
+        previous = get_update_state(old_service)
+        now = get_update_state(service)
         if previous == now or now == UpdateState.UNKNOWN:
             return
         self.checked += 1
@@ -216,7 +217,8 @@ class UpdatesTolerateFailures(HistoryInvariant):
         if tally.leadership != self._history.leadership:
             return  # a new leader starts with the remaining slots
         self.checked += 1
-        ratio, failed = get_update_config(old_service).max_failure_ratio, len(tally.ended)
+        ratio = get_update_config(old_service).max_failure_ratio
+        failed = len(tally.ended)
         if not tally.exceeds_ratio(ratio) and not tally.follows_failure:
             state = get_update_state(service).name.lower()
             message = f"is {state} after {failed} failures in {tally.slots} slots"
@@ -228,7 +230,8 @@ class UpdatesTolerateFailures(HistoryInvariant):
 
         The tasks are examined as they were before this entry.
         """
-        history, wanted = self._history, service.spec.task
+        history = self._history
+        wanted = service.spec.task
         tasks = [
             history.get_previous_version(task) for task in history.get_service_tasks(service.id)
         ]
@@ -288,7 +291,8 @@ class UpdatesRespectParallelism(HistoryInvariant):
             self.fail(f"{describe(task)} was created by an update that is paused")
         if not is_updating(service) or task.spec_version != service.spec_version:
             return  # a task of another version is the last of an update that a new spec just ended
-        run, config = self._get_tracked_update(service), get_update_config(service)
+        run = self._get_tracked_update(service)
+        config = get_update_config(service)
         self._check_update_order(task, service, config)
         run.starting[task.id] = None
         self.checked += 1
@@ -396,7 +400,8 @@ class UpdatesRespectParallelism(HistoryInvariant):
         """
         if config.failure_action == FailureAction.CONTINUE:
             return
-        now, mode = self._history.now, service.spec.mode
+        now = self._history.now
+        mode = service.spec.mode
         monitor = DEFAULT_MONITOR if config.monitor is None else config.monitor
         monitoring_start = now - compute_min_timer_delay(
             monitor if config.delay < monitor else config.delay + SECOND

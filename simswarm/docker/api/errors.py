@@ -38,7 +38,9 @@ class ApiError(Exception):
 
     def __init__(self, status: int, message: str, *, is_plain: bool = False) -> None:
         super().__init__(message)
-        self.status, self.message, self.is_plain = status, message, is_plain
+        self.status = status
+        self.message = message
+        self.is_plain = is_plain
 
 
 class NotSimulatedError(ApiError):

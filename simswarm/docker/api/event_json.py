@@ -46,7 +46,8 @@ def build_event_json(
 
 def swarm_event_to_json(event: SwarmEvent) -> JsonObject:
     """Convert a change to a swarm object to an entry of `GET /events`."""
-    kind, attributes = event.kind.lower(), dict(event.attributes)
+    kind = event.kind.lower()
+    attributes = dict(event.attributes)
     return build_event_json(kind, enum_name(event.action), event.id, attributes, "swarm", event.at)
 
 
@@ -63,7 +64,8 @@ def matches_filters(event: JsonObject, filters: Sequence[tuple[str, str]]) -> bo
 
 
 def _matches_filter(event: JsonObject, key: str, values: tuple[str, ...]) -> bool:
-    id, attributes = event["Actor"]["ID"], event["Actor"]["Attributes"]
+    id = event["Actor"]["ID"]
+    attributes = event["Actor"]["Attributes"]
     if key in _NAME_FILTERS:
         return any(name.startswith(values) for name in (id, attributes.get("name", "")))
     match key:

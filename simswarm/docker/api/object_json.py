@@ -88,7 +88,9 @@ def labels_to_dict(labels: Labels) -> dict[str, str]:
 
 def network_to_json(network: Network) -> JsonObject:
     """Convert a network to API JSON. Its driver and addresses are empty until allocation."""
-    spec, state, ipam = network.spec, network.state, network.addresses
+    spec = network.spec
+    state = network.state
+    ipam = network.addresses
     subnets = [_subnet_to_json(subnet) for subnet in network.subnets]
     ipam_driver = None if ipam is None else ipam.driver
     return {
@@ -249,7 +251,8 @@ _STATES = {
 
 def volume_to_json(volume: Volume) -> JsonObject:
     """Convert a cluster volume to API JSON. `Info` is omitted until the plugin has created it."""
-    spec, driver = volume.spec, volume.spec.driver
+    spec = volume.spec
+    driver = volume.spec.driver
     assert driver is not None, "expected the cluster volume to have a driver"
     info = volume.info
     info_field = (

@@ -20,7 +20,8 @@ def read_security_options(privileges: JsonObject) -> Security | None:
     for key, modes in (("Seccomp", ("unconfined", "custom")), ("AppArmor", ("disabled",))):
         if key in privileges and privileges[key].get("Mode") not in modes:
             privileges[key]["Mode"] = "default"
-    context, seccomp = privileges.get("SELinuxContext"), privileges.get("Seccomp", {})
+    context = privileges.get("SELinuxContext")
+    seccomp = privileges.get("Seccomp", {})
     security = Security(
         None if context is None else SELinuxContext(*context.values()),
         seccomp.get("Mode", ""),
@@ -33,7 +34,8 @@ def read_security_options(privileges: JsonObject) -> Security | None:
 
 def privileges_to_json(options: ContainerOptions) -> JsonObject:
     """Convert a container's credential spec and security settings to JSON, if it has any."""
-    credentials, security = options.credential_spec, options.security or Security()
+    credentials = options.credential_spec
+    security = options.security or Security()
     if credentials is None and options.security is None:
         return {}
     result: JsonObject = {"CredentialSpec": None, "SELinuxContext": None}

@@ -125,7 +125,8 @@ def read_task(item: JsonObject, service_name: str) -> objects.Task:
 
 
 def _read_task_status(status: JsonObject) -> objects.TaskStatus:
-    state, container = objects.TaskState[status["State"].upper()], None
+    state = objects.TaskState[status["State"].upper()]
+    container = None
     if details := status.get("ContainerStatus"):
         # The API reports exit code 0 even while the container is still running.
         code = details.get("ExitCode", 0) if objects.is_terminal(state) else None
@@ -144,7 +145,8 @@ def read_node(item: JsonObject) -> objects.Node:
 
     A demoted node counts as a manager until it has left the Raft group.
     """
-    spec_json, status = item["Spec"], item["Status"]
+    spec_json = item["Spec"]
+    status = item["Status"]
     spec = specs.NodeSpec(
         spec_json.get("Name", ""),
         labels(spec_json.get("Labels") or {}),
@@ -165,7 +167,8 @@ def read_node(item: JsonObject) -> objects.Node:
 def _read_node_description(description: JsonObject) -> objects.NodeDescription | None:
     if not description.get("Hostname"):
         return None
-    engine, platform = description.get("Engine") or {}, description.get("Platform") or {}
+    engine = description.get("Engine") or {}
+    platform = description.get("Platform") or {}
     return objects.NodeDescription(
         description["Hostname"],
         platform.get("OS", ""),
@@ -185,13 +188,15 @@ def read_manager(item: JsonObject, name: str) -> ManagerStatus | None:
     status = item.get("ManagerStatus")
     if not status:
         return None
-    is_leader, is_reachable = status.get("Leader", False), status.get("Reachability") == "reachable"
+    is_leader = status.get("Leader", False)
+    is_reachable = status.get("Reachability") == "reachable"
     return ManagerStatus(name, 0, status.get("Addr", ""), is_leader, is_reachable, item["ID"])
 
 
 def read_cluster(item: JsonObject) -> objects.Cluster:
     """Convert the response to `GET /swarm` to a `Cluster`."""
-    spec_json, tokens = item["Spec"], item["JoinTokens"]
+    spec_json = item["Spec"]
+    tokens = item["JoinTokens"]
     spec = specs.ClusterSpec(
         name=spec_json["Name"],
         task_history_limit=spec_json["Orchestration"].get("TaskHistoryRetentionLimit", 0),
@@ -217,7 +222,8 @@ def read_network(item: JsonObject) -> objects.Network:
 
     The API reports no version for networks, and merges the spec with the allocated state.
     """
-    ipam, options = item.get("IPAM") or {}, item.get("Options") or {}
+    ipam = item.get("IPAM") or {}
+    options = item.get("Options") or {}
     subnets = tuple(
         networks.Subnet(
             config.get("Subnet", ""), config.get("IPRange", ""), config.get("Gateway", "")

@@ -228,7 +228,8 @@ def mount_to_json(mount: Mount) -> JsonObject:
 
     result = {"Type": mount.kind, **omit_empty(Source=mount.source, Target=mount.target)}
     result |= omit_empty(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
-    propagation, nonrecursive = options.get("bind.propagation"), options.get("bind.nonrecursive")
+    propagation = options.get("bind.propagation")
+    nonrecursive = options.get("bind.nonrecursive")
     driver = omit_empty(
         Name=mount.driver or options.get("driver", ""),
         Options=get_options_with_prefix("driver_opts."),

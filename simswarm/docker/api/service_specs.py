@@ -74,10 +74,8 @@ def drop_unsupported_fields(body: JsonObject, api: Api) -> JsonObject:
     Raises:
         ApiError: The engine does not support the type of a mount.
     """
-    body, rules = (
-        drop_fields_not_in_version(body, SERVICE_SPEC, api),
-        get_version_rules(api.release),
-    )
+    body = drop_fields_not_in_version(body, SERVICE_SPEC, api)
+    rules = get_version_rules(api.release)
     container = body["TaskTemplate"].get("ContainerSpec", {})
     if "Privileges" in container and api.newest >= 44:
         container["Privileges"].setdefault("NoNewPrivileges", False)
@@ -124,7 +122,8 @@ def _read_task_spec(task: JsonObject, deprecated_networks: Sequence[JsonObject])
         raise ApiError(400, "mismatched Runtime and *Spec fields")
     if runtime == "plugin":
         raise NotSimulatedError("services that run plugins")
-    resources, placement = task.get("Resources", {}), task.get("Placement", {})
+    resources = task.get("Resources", {})
+    placement = task.get("Placement", {})
     placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
     return specs.TaskSpec(
         container=_read_container_spec(task),
@@ -153,7 +152,8 @@ def _read_task_spec(task: JsonObject, deprecated_networks: Sequence[JsonObject])
 
 def _read_container_spec(task: JsonObject) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
-    dns, resources = body.get("DNSConfig", {}), task.get("Resources", {})
+    dns = body.get("DNSConfig", {})
+    resources = task.get("Resources", {})
     if "SwapBytes" in resources and "MemoryBytes" not in resources.get("Limits", {}):
         raise ApiError(400, "memory swap provided, but no memory-limit was set")
     for item in body.get("Configs", ()):
@@ -215,7 +215,8 @@ def _read_credential_spec(container: JsonObject) -> CredentialSpec | None:
     credentials = container.get("Privileges", {}).get("CredentialSpec")
     if credentials is None:
         return None
-    source, configs = _find_credential_source(credentials), container.get("Configs", ())
+    source = _find_credential_source(credentials)
+    configs = container.get("Configs", ())
     names = {item["ConfigID"]: item["ConfigName"] for item in configs if "Runtime" in item}
     location = credentials[source]
     if source == "Config" and location not in names:

@@ -104,7 +104,8 @@ def _versions_before(end: int) -> range:
     return range(end)
 
 
-_TASK, _CONTAINER = "TaskTemplate", "TaskTemplate.ContainerSpec"
+_TASK = "TaskTemplate"
+_CONTAINER = "TaskTemplate.ContainerSpec"
 SERVICE_SPEC = (
     VersionedFields(_CONTAINER, "Sysctls", requested=_versions_since(40)),
     VersionedFields(f"{_TASK}.Placement", "MaxReplicas", requested=_versions_since(40)),

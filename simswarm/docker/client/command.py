@@ -223,7 +223,8 @@ class Syntax(NamedTuple):
         return parsed
 
     def _check_argument_count(self, name: str, count: int) -> None:
-        min_args, max_args = self.min_args, self.max_args
+        min_args = self.min_args
+        max_args = self.max_args
         if min_args <= count and (max_args is None or count <= max_args):
             return
         if max_args == 0:

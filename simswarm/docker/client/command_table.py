@@ -97,9 +97,11 @@ class CommandTable(NamedTuple):
     def _find_command(self, words: Sequence[str]) -> tuple[str, Syntax]:
         """Return the canonical name and the syntax of the command that the words start with."""
         if words[0] in self.groups:
-            group, word = self.groups[words[0]], words[1]
+            group = self.groups[words[0]]
+            word = words[1]
         else:
-            group, word = self.top_level, words[0]
+            group = self.top_level
+            word = words[0]
         word = group.aliases.get(word, word)
         name = f"{group.name} {word}".strip()
         if word in group.commands:

@@ -60,11 +60,13 @@ def _parse_date(text: str) -> Instant:
 def _parse_date_components(text: str, date: str) -> list[int]:
     """Parse the numeric components of a date, using the layout that Docker selects for it."""
     layout = _LAYOUT[: 4 + min(date.count(":"), 2)] if "T" in date else _LAYOUT[:3]
-    parts, position = [], 0
+    parts = []
+    position = 0
     for name, digits in layout:
         sign = name[:-2] if len(name) == 3 else ""
         if sign and date[position : position + 1] == sign:
-            position, name = position + 1, name[1:]
+            position = position + 1
+            name = name[1:]
         number = date[position : position + digits]
         if len(number) < digits or not (number.isascii() and number.isdecimal()):
             full_layout = "".join(part for part, _ in layout)

@@ -213,9 +213,11 @@ def _run_deploy_step(
     If the step fails, its error is prefixed with "failed to create" or "failed to update" and the
     object's kind and name.
     """
-    verb, progress_message = "create", f"Creating {kind} {name}"
+    verb = "create"
+    progress_message = f"Creating {kind} {name}"
     if existing is not None:
-        verb, progress_message = "update", f"Updating {kind} {name} (id: {existing.id})"
+        verb = "update"
+        progress_message = f"Updating {kind} {name} (id: {existing.id})"
     try:
         yield from script
     except Refusal as refusal:
@@ -332,10 +334,12 @@ def _create_or_update_service(
         raise Refusal(FROM_DAEMON + spec.message)
     refuse_local_networks((network.target for network in spec.task.networks), local_networks)
     container = spec.task.container
-    image, registry = container.image, None if resolve.mode == "never" else resolve.registry
+    image = container.image
+    registry = None if resolve.mode == "never" else resolve.registry
     is_same = existing is not None and label(existing.spec.labels, IMAGE_LABEL) == image
     if existing is not None and is_same and resolve.mode != "always":
-        image, registry = existing.spec.task.container.image, None
+        image = existing.spec.task.container.image
+        registry = None
     task = replace(spec.task, container=replace(container, image=image))
     try:
         attached = [

@@ -84,7 +84,8 @@ def _list_field_names(fields: Iterator[Field] | tuple[()], client: int) -> froze
 
 def _decode_struct(type: str, data: Mapping[str, Any], client: int) -> Typed:
     fields: dict[str, Typed] = {}
-    texts, json = [], dict[str, Any]()
+    texts = []
+    json = dict[str, Any]()
     for name, key, inner, *_ in iter_struct_fields(type, client):
         field = fields[name] = decode_go_value(inner, data.get(key) if key else data, client)
         texts.append(_format_nested_value(field))

@@ -84,7 +84,8 @@ def refuse_local_networks(names: Iterable[str], local: LocalNetworks) -> None:
 
 def local_network_to_json(network: Network) -> JsonObject:
     """Convert a node-local network to Engine API JSON."""
-    result, plan = network_to_json(network), network.addresses or IpamConfig()
+    result = network_to_json(network)
+    plan = network.addresses or IpamConfig()
     return result | {
         "Scope": "local",
         "IPAM": result["IPAM"] | {"Options": labels_to_dict((plan.driver or Driver()).options)},

@@ -44,7 +44,8 @@ def check_ipam_ranges(spec: NetworkSpec, engine: str) -> None:
 
 def check_network(spec: NetworkSpec) -> None:
     """Validate a new network as Docker Engine does before it forwards the request to swarmkit."""
-    driver, addresses = spec.driver_name, spec.addresses
+    driver = spec.driver_name
+    addresses = spec.addresses
     for subnet in () if addresses is None else addresses.subnets:
         if parse_subnet(subnet.subnet) is None:
             reason = f"invalid CIDR address: {subnet.subnet}"

@@ -96,7 +96,8 @@ def _without_unused_health_settings(change: ServiceChange, with_period: bool) ->
 
 
 def _build_service_mode(word: str, change: ServiceChange) -> ServiceMode:
-    replicas, concurrent = change.replicas, change.max_concurrent
+    replicas = change.replicas
+    concurrent = change.max_concurrent
     is_flag_set = {
         "replicas": replicas is not None,
         "replicas-max-per-node": bool(change.settings.get(_MAX_REPLICAS_PATH)),

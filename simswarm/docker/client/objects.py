@@ -100,7 +100,8 @@ def format_inspect(
     Raises:
         InspectFailed: At least one object could not be found or formatted.
     """
-    items, errors = [], []
+    items = []
+    errors = []
     for name in parsed.args:
         try:
             items.append(find(name))
@@ -111,7 +112,8 @@ def format_inspect(
         if errors:
             raise InspectFailed(errors[0])
         return "\n".join(map(describe, items))
-    lines, template = [], parsed.last("format")
+    lines = []
+    template = parsed.last("format")
     if template == "json" and client.is_at_least(23):
         lines.append(to_json(items))
     elif template:

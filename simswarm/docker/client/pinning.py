@@ -34,7 +34,8 @@ def pin_image(
 
     `nginx` becomes `nginx:latest`, or `nginx:latest@sha256:…` if the registry responds.
     """
-    image, warning = normalize_image_reference(spec.task.container.image), None
+    image = normalize_image_reference(spec.task.container.image)
+    warning = None
     if registry is not None and is_image_name(image):
         digest = registry(image)
         if digest is None:

@@ -107,11 +107,14 @@ class Conversation:
                 step = next(self._script)
             return step
         except StopIteration as end:
-            output, error = end.value, ""
+            output = end.value
+            error = ""
         except Refusal as refusal:
-            output, error = refusal.output, refusal.error
+            output = refusal.output
+            error = refusal.error
         except BadTemplate as wrong:
-            output, error = "", format_template_error(wrong)
+            output = ""
+            error = format_template_error(wrong)
         printed = "\n".join(warning.text for warning in self._warnings)
         return Done(output, error, printed, self._no_effect)
 
@@ -162,7 +165,8 @@ def run_all(*parts: str | Script[str] | Conversation, keep_going: bool = False) 
         parts: The scripts. Strings among them are added to the output as they are.
         keep_going: Continue with the remaining parts after a script fails.
     """
-    output, errors = [], []
+    output = []
+    errors = []
     for part in parts:
         try:
             output.append(part if isinstance(part, str) else (yield from part))

@@ -300,7 +300,8 @@ def _edit_capabilities(old: ContainerOptions, change: ListChange) -> ContainerOp
     Adding a dropped capability only removes it from the drop list; a second update puts it on the
     add list. Dropping an added capability works the same way.
     """
-    add, drop = normalize_capabilities(change.add), normalize_capabilities(change.rm)
+    add = normalize_capabilities(change.add)
+    drop = normalize_capabilities(change.rm)
     added = normalize_capabilities(() if RESET in add else old.capabilities_add)
     dropped = normalize_capabilities(() if RESET in drop else old.capabilities_drop)
     for names, target, opposite in (

@@ -48,10 +48,8 @@ def apply_spec_patch(spec: ServiceSpec, service: ServiceConfig) -> ServiceSpec:
             f"{SPEC_KEY} is not a valid ServiceSpec: {error.message}", path
         ) from None
     old, new = spec.task.container, result.task.container
-    secrets, configs = (
-        _with_reference_ids(new.secrets, old.secrets),
-        _with_reference_ids(new.configs, old.configs),
-    )
+    secrets = _with_reference_ids(new.secrets, old.secrets)
+    configs = _with_reference_ids(new.configs, old.configs)
     container = replace(new, secrets=secrets, configs=configs)
     return replace(result, name=spec.name, task=replace(result.task, container=container))
 

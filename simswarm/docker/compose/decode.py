@@ -127,7 +127,8 @@ def _make_short_or_long_decoder(parse: Callable[[str], Any], long: Decoder) -> D
 def _decode_string(value: Any) -> str:
     if isinstance(value, str):
         return value
-    kind, shown = get_go_type_name(value), format_go_value(value)
+    kind = get_go_type_name(value)
+    shown = format_go_value(value)
     raise _WrongTypeError(
         f"{{}} expected type 'string', got unconvertible type '{kind}', value: '{shown}'"
     )
@@ -202,7 +203,8 @@ def _parse_size_since_client_23(text: str) -> int:
     match = re.fullmatch(r"(.*[0-9. ])([^0-9. ]*)", text, re.DOTALL)
     if match is None:
         raise BadValue(f"invalid size: '{text}'")
-    number, unit = match[1].removesuffix(" "), match[2].lower()
+    number = match[1].removesuffix(" ")
+    unit = match[2].lower()
     if re.fullmatch(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)(e[-+]?[0-9]{1,3})?", number, re.I) is None:
         raise BadValue(f'strconv.ParseFloat: parsing "{number}": invalid syntax')
     if float(number) < 0:
@@ -234,20 +236,14 @@ def _decode_external_field(value: Any) -> bool:
     return value is True or isinstance(value, Mapping)
 
 
-_STRING, _DURATION, _COUNT = (
-    _make_scalar_decoder(_decode_string),
-    _make_scalar_decoder(values.parse_duration),
-    _make_scalar_decoder(_decode_unsigned),
-)
-_BOOL, _FLOAT, _INTEGER = (
-    _make_scalar_decoder(bool),
-    _make_scalar_decoder(float),
-    _make_scalar_decoder(int),
-)
-_LABELS, _ENVIRONMENT = (
-    _make_scalar_decoder(_decode_labels),
-    _make_scalar_decoder(_decode_key_value_pairs),
-)
+_STRING = _make_scalar_decoder(_decode_string)
+_DURATION = _make_scalar_decoder(values.parse_duration)
+_COUNT = _make_scalar_decoder(_decode_unsigned)
+_BOOL = _make_scalar_decoder(bool)
+_FLOAT = _make_scalar_decoder(float)
+_INTEGER = _make_scalar_decoder(int)
+_LABELS = _make_scalar_decoder(_decode_labels)
+_ENVIRONMENT = _make_scalar_decoder(_decode_key_value_pairs)
 _STRINGS = _make_scalar_decoder(lambda value: (value,) if isinstance(value, str) else tuple(value))
 _COMMAND = _make_scalar_decoder(
     lambda value: split_shell_words(value) if isinstance(value, str) else tuple(value)
@@ -440,7 +436,8 @@ def _raise_decode_errors(location: _DecodeLocation) -> None:
         return
     errors = sorted(location.errors)
     if location.client.before_28:
-        head, lines = f"{len(errors)} error(s) decoding:", [f"* {text}" for text, _ in errors]
+        head = f"{len(errors)} error(s) decoding:"
+        lines = [f"* {text}" for text, _ in errors]
     else:
         head = "decoding failed due to the following error(s):"
         lines = [text for text, _ in errors]

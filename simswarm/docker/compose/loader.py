@@ -154,7 +154,8 @@ def _attribute_errors_to_file(index: int | None, remarks: list[StackWarning]) ->
     try:
         yield
     except StackRefusal as error:
-        error.file, error.remarks = index, tuple(remarks)
+        error.file = index
+        error.remarks = tuple(remarks)
         raise
 
 

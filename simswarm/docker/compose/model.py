@@ -62,7 +62,9 @@ class StackRefusal(SimswarmError):
             key: True if the error is about the key at `path`, not its value.
         """
         super().__init__(message)
-        self.path, self.hint, self.is_key = path, hint, key
+        self.path = path
+        self.hint = hint
+        self.is_key = key
         self.file: int | None = None
         """The index of the file, or None if the error concerns the merged files."""
         self.remarks: tuple[StackWarning, ...] = ()

@@ -27,7 +27,8 @@ from simswarm.docker.flags import BadValue
 from simswarm.docker.values import parse_duration
 from simswarm.files.problems import did_you_mean
 
-ALWAYS, NEVER = 0, 99
+ALWAYS = 0
+NEVER = 99
 _TYPE_NAMES = {"object": "mapping", "array": "list"}
 _HINTS = {
     "cpus": "limit CPUs with deploy.resources.limits.cpus",
@@ -93,7 +94,8 @@ _NUMBER = Schema(("number",))
 _BOOL = Schema(("boolean",))
 _DURATION = Schema(("string",), format="duration")
 _DURATION_SINCE_4 = _with_minimum_version(4, _DURATION, _STRING)
-_NAME, _ANY = r"^[a-zA-Z0-9._-]+\Z", r"."
+_NAME = r"^[a-zA-Z0-9._-]+\Z"
+_ANY = r"."
 
 _STRINGS = _make_list_schema(_STRING, has_unique_items=True)
 _STRING_OR_LIST = _make_one_of_schema(_STRING, _STRINGS)
@@ -419,7 +421,8 @@ def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterat
     errors = _validate_value(FILE, content, (), int(number[1]), client).errors
     while errors:
         blamed = _find_most_specific_error(errors)
-        path, key = errors[blamed].path, errors[blamed].key
+        path = errors[blamed].path
+        key = errors[blamed].key
         where = (*path, key) if key else path
         reported = _find_reported_error(errors, blamed)
         yield StackRefusal(
@@ -463,7 +466,8 @@ def _find_reported_error(errors: list[SchemaViolation], primary_index: int) -> S
 
 def _is_error_covered_by(error: SchemaViolation, primary_error: SchemaViolation) -> bool:
     """Return True if `error` is nested in the path of `primary_error`, or is caused by it."""
-    inner, outer = error.path, primary_error.path
+    inner = error.path
+    outer = primary_error.path
     if error.is_choice and len(inner) < len(outer):
         inner, outer = outer, inner
     return inner[: len(outer)] == outer and (error.key == primary_error.key or not error.key)
@@ -484,7 +488,8 @@ def _get_json_type(value: Any) -> str:
 def _validate_value(
     schema: Schema, value: Any, path: Path, version: int, client: Client
 ) -> _ValidationResult:
-    result, kind = _ValidationResult(), _get_json_type(value)
+    result = _ValidationResult()
+    kind = _get_json_type(value)
     effective = schema.for_version(version) or schema
     if (
         effective.types

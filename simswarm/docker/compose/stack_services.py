@@ -114,7 +114,9 @@ class _ServiceConverter:
     """Converts one service of a stack file to a `ServiceSpec`."""
 
     def __init__(self, config: Config, service: ServiceConfig, stack: StackName) -> None:
-        self._config, self._service, self._stack = config, service, stack
+        self._config = config
+        self._service = service
+        self._stack = stack
         self._is_old = (version(config.client) or _JOBS_SINCE) < _JOBS_SINCE
 
     def convert(
@@ -125,7 +127,9 @@ class _ServiceConverter:
         The sections are converted in the same order as in Docker, so that the same error is
         reported first.
         """
-        service, stack, deploy = self._service, self._stack, self._service.deploy
+        service = self._service
+        stack = self._stack
+        deploy = self._service.deploy
         mode = self._convert_mode()
         mounts = tuple(
             self._convert_mount(number, config) for number, config in enumerate(service.volumes)
@@ -188,7 +192,8 @@ class _ServiceConverter:
         return compose.StackRefusal(message, ("services", self._service.name, *subpath))
 
     def _convert_mode(self) -> specs.ServiceMode:
-        mode, replicas = self._service.deploy.mode, self._service.deploy.replicas
+        mode = self._service.deploy.mode
+        replicas = self._service.deploy.replicas
         has_jobs = not self._is_old
         if mode == "global" or (mode == "global-job" and has_jobs):
             if replicas is not None:
@@ -262,7 +267,8 @@ class _ServiceConverter:
         )
 
     def _convert_networks(self) -> Iterator[NetworkReference]:
-        declared, settings = dict(self._config.networks), dict(self._service.networks)
+        declared = dict(self._config.networks)
+        settings = dict(self._service.networks)
         for key in get_network_keys(self._service, self._config, self._stack):
             if key not in declared and key != DEFAULT_NETWORK:
                 path = ("services", self._service.name, "networks")
@@ -340,7 +346,8 @@ class _ServiceConverter:
     # ── mounts ───────────────────────────────────────────────────────────────────────────────
 
     def _convert_mount(self, number: int, mount: compose.ServiceVolumeConfig) -> specs.Mount:
-        kind, source = mount.type or "volume", mount.source
+        kind = mount.type or "volume"
+        source = mount.source
         self._check_mount(number, mount, kind)
         options = {"consistency": mount.consistency}
         if mount.bind is not None:

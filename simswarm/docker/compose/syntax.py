@@ -107,7 +107,8 @@ class _YamlNodeTreeBuilder:
     """Builds nodes from the parser's events; libyaml's own composer has no limit on depth."""
 
     def __init__(self, events: Iterator[Any], document: Document) -> None:
-        self._events, self._document = events, document
+        self._events = events
+        self._document = document
         self._anchors: dict[str, Node | None] = {}
         """The nodes by anchor name. The value is None while the node is still being built."""
 

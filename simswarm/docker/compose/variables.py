@@ -23,7 +23,8 @@ _VARIABLE = re.compile(
 )
 _OPERATORS = (":-", "-", ":?", "?")
 """The default and error operators, in the order in which Docker searches for them."""
-_TRUE, _FALSE = ("y", "yes", "true", "on"), ("n", "no", "false", "off")
+_TRUE = ("y", "yes", "true", "on")
+_FALSE = ("n", "no", "false", "off")
 _PASSED_ON = (
     *("environment", "command", "entrypoint", "healthcheck.test", "labels", "deploy.labels"),
     *("logging", "sysctls", "credential_spec", "build"),

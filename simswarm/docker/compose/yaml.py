@@ -76,7 +76,8 @@ class _YamlValueBuilder(Builder):
         Duplicate mapping keys are recorded in `duplicates` if this Docker CLI version refuses them.
         """
         super().__init__(document)
-        self._client, self._duplicates = client, duplicates
+        self._client = client
+        self._duplicates = duplicates
         self._path: Path = ()
 
     def scalar(self, node: ScalarNode) -> Any:
@@ -107,7 +108,8 @@ class _YamlValueBuilder(Builder):
                     for source in reversed(sources):
                         result.update(source)
                 continue
-            name, parent_path = self._convert_key(key, depth), self._path
+            name = self._convert_key(key, depth)
+            parent_path = self._path
             self._path = (*parent_path, str(name))
             result[name] = self.value(value, depth + 1)
             self._path = parent_path
@@ -209,7 +211,8 @@ class StackDocument(Document):
         Raises:
             ScenarioErrors: The text is invalid YAML, is too large, or its aliases expand too far.
         """
-        self._client, self._text = client, text
+        self._client = client
+        self._text = text
         self._duplicates: list[DuplicateKey] = []
         super().__init__(text, file, partial(_YamlValueBuilder, client, self._duplicates))
 

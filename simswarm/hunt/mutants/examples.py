@@ -225,7 +225,8 @@ def install_snapshot(raft: Raft, message: InstallSnapshot) -> None:
     report="https://github.com/camunda/camunda/issues/6092",
 )
 def _discard_entries_after_snapshot(original: Any, raft: Raft, message: InstallSnapshot) -> None:
-    log, snapshot = raft.log, message.snapshot
+    log = raft.log
+    snapshot = message.snapshot
     if log.committed < snapshot.index and log.term_at(snapshot.index) == snapshot.term:
         follower.record_leader_contact(raft, message.source)
         install_snapshot(raft, message)
@@ -242,7 +243,8 @@ def _discard_entries_after_snapshot(original: Any, raft: Raft, message: InstallS
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
 )
 def _allow_overlapping_changes(original: Any, raft: Raft, change: ConfChange) -> str:
-    pending, raft.pending_change = raft.pending_change, 0
+    pending = raft.pending_change
+    raft.pending_change = 0
     try:
         return str(original(raft, change))
     finally:

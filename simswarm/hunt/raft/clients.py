@@ -108,7 +108,8 @@ class Client:
         return Command(self.name, self._number, op, key, value, expected)
 
     def _choose_operation(self) -> str:
-        draw, plan = self._entropy, self._clients.plan
+        draw = self._entropy
+        plan = self._clients.plan
         if plan.ops and not self._reads:
             return draw.choice(plan.ops)
         if self._reads or draw.integer(1, 100) <= plan.share_of_reads:
@@ -134,7 +135,9 @@ class Client:
 
     def on_reply(self, response: object) -> None:
         """Handle a response or a timeout."""
-        command, request, clients = self._command, self._request, self._clients
+        command = self._command
+        request = self._request
+        clients = self._clients
         assert command is not None, "received a response without a pending command"
         assert request is not None
         clients.last_exchange = Exchange(clients.world.now, self._target, request, response)
@@ -257,7 +260,8 @@ class Clients:
             role = "read-only client" if command.client in self.read_only else "client"
             status = "committed" if is_committed else "acknowledged to a client"
             values = command.op, role, command.client, response.index, min_index, status
-            rule, holds = "reads see acknowledged writes", response.index >= min_index
+            rule = "reads see acknowledged writes"
+            holds = response.index >= min_index
             self.checks.require(rule, holds, text, *values, entry=response.index)
         self.acknowledged = max(self.acknowledged, response.index)
 

@@ -236,8 +236,10 @@ DENSE_FEATURE_QUARTERS = {"snapshots": 3, "members": 2, "reads": 2}
 """The share of dense plans that have a feature, in quarters; other features have one quarter."""
 PROFILE_WEIGHT = 3
 """The weight of a profile in the random choice between it and its sub-profiles (weight 1)."""
-LEASE_TICKS, LEASE_TICK = 7, 20
-"""Ticks per election timeout, and milliseconds per tick, of members that read by lease."""
+LEASE_TICKS = 7
+"""Ticks per election timeout of members that read by lease."""
+LEASE_TICK = 20
+"""Milliseconds per tick of members that read by lease."""
 FREQUENT = ("rotate", "transfer", "stale_leader", "laggard", "comeback")
 """The kinds of fault that half of the plans include; other kinds are rarer."""
 MULTI_STEP = (*FREQUENT, "churn", "split_vote", "crash_vote", "members", "burst")
@@ -257,10 +259,12 @@ class _RandomBooleanSource:
     def next(self) -> bool:
         """Return the next boolean."""
         if not self._left:
-            self._bits, self._left = (1 << BOOLEANS_PER_DRAW) - 1, BOOLEANS_PER_DRAW
+            self._bits = (1 << BOOLEANS_PER_DRAW) - 1
+            self._left = BOOLEANS_PER_DRAW
             for _ in range(self._rarity):
                 self._bits &= self._draw(0, (1 << BOOLEANS_PER_DRAW) - 1)
-        yes, self._bits = self._bits & 1, self._bits >> 1
+        yes = self._bits & 1
+        self._bits = self._bits >> 1
         self._left -= 1
         return bool(yes)
 

@@ -83,11 +83,9 @@ def _draw_mid_step_crash(chooser: PlanChooser) -> list[Fault]:
 
 
 def _draw_crash_loop(chooser: PlanChooser) -> list[Fault]:
-    at, name, gap = (
-        chooser.draw_start_time(),
-        chooser.draw_member(),
-        chooser.election_timeout * chooser.draw_integer(1, 4) // 4,
-    )
+    at = chooser.draw_start_time()
+    name = chooser.draw_member()
+    gap = chooser.election_timeout * chooser.draw_integer(1, 4) // 4
     return [
         Crash(at + turn * 2 * gap, name, chooser.draw_data_loss(), gap)
         for turn in range(chooser.draw_integer(2, 4))
@@ -111,7 +109,9 @@ def _draw_power_loss(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_slowdown(chooser: PlanChooser) -> list[Fault]:
     """Slow down a member's processing, and sometimes delay its outgoing messages too."""
-    at, span, node = chooser.draw_start_time(), chooser.draw_duration(), chooser.draw_target()
+    at = chooser.draw_start_time()
+    span = chooser.draw_duration()
+    node = chooser.draw_target()
     step = chooser.pick(1, 3, 10)
     faults: list[Fault] = [Slow(at, span, node, step)]
     if chooser.flip_coin() and node != LEADER:
@@ -224,7 +224,8 @@ def _draw_stalled_link(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_staggered_link_stalls(chooser: PlanChooser) -> list[Fault]:
     """Generate faults that stall members' links in turn, and release them in random order."""
-    begin, step = chooser.draw_start_time(), max(10, chooser.election_timeout // 8)
+    begin = chooser.draw_start_time()
+    step = max(10, chooser.election_timeout // 8)
     faults: list[Fault] = []
     for turn, name in enumerate(name for name in chooser.names if chooser.flip_coin()):
         end = begin + step * (len(chooser.names) + chooser.draw_integer(0, 2 * len(chooser.names)))
@@ -313,9 +314,11 @@ def _draw_leader_churn(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_lagging_member(chooser: PlanChooser) -> list[Fault]:
     """Generate faults that make a member lag behind, and then disrupt it while it catches up."""
-    at, name = chooser.draw_early_fault_time(), chooser.draw_member()
+    at = chooser.draw_early_fault_time()
+    name = chooser.draw_member()
     span = max(10, min(chooser.draw_duration(), chooser.plan.fault_phase // 3))
-    back, again = at + span, chooser.election_timeout * chooser.pick(2, 4)
+    back = at + span
+    again = chooser.election_timeout * chooser.pick(2, 4)
     faults: list[Fault] = []
     match chooser.draw_integer(0, 7):
         case 1 | 2:
@@ -389,17 +392,14 @@ def _draw_returning_leader(chooser: PlanChooser) -> list[Fault]:
     replayed after it returns.
     """
     name = chooser.names[0] if chooser.flip_coin() else chooser.draw_member()
-    tick, min_timeout = chooser.plan.tick, chooser.plan.election_ticks * chooser.plan.tick
+    tick = chooser.plan.tick
+    min_timeout = chooser.plan.election_ticks * chooser.plan.tick
     # Usually isolate it with as many members as possible while the others keep a majority.
     max_companions = max(0, (len(chooser.names) - 1) // 2 - 1)
-    begin, company = (
-        chooser.draw_start_time() // 4,
-        chooser.pick(max_companions, max_companions, 0, min(1, len(chooser.names) - 1)),
-    )
-    at, isolation_time = (
-        begin + chooser.draw_integer(1, 4) * tick,
-        min_timeout + chooser.election_timeout * chooser.draw_integer(1, 4) // 4,
-    )
+    begin = chooser.draw_start_time() // 4
+    company = chooser.pick(max_companions, max_companions, 0, min(1, len(chooser.names) - 1))
+    at = begin + chooser.draw_integer(1, 4) * tick
+    isolation_time = min_timeout + chooser.election_timeout * chooser.draw_integer(1, 4) // 4
     faults: list[Fault] = [Transfer(begin, name), Burst(at, name, chooser.pick(5, 1, 20))]
     if chooser.plan.spares and chooser.flip_coin():
         faults.append(_draw_membership_change(chooser, at))
@@ -442,10 +442,12 @@ def _draw_voter_crash(chooser: PlanChooser) -> list[Fault]:
         # repeat the requests for votes later
         delay = chooser.election_timeout * chooser.draw_integer(1, 4) // 2
         faults.append(Replay(at, 3 * chooser.election_timeout, "RequestVote", delay))
-    first, second = chooser.draw_member(), chooser.draw_member()
+    first = chooser.draw_member()
+    second = chooser.draw_member()
     for _ in range(chooser.draw_integer(1, 3)):
         if chooser.flip_coin():
-            first, second = chooser.draw_member(), chooser.draw_member()
+            first = chooser.draw_member()
+            second = chooser.draw_member()
         faults += [
             Campaign(at, first),
             Campaign(at, second),
@@ -462,13 +464,12 @@ def _draw_voter_crash(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_leadership_transfers(chooser: PlanChooser) -> list[Fault]:
     """Transfer the leadership several times; the new leader may be isolated or crash."""
-    at, interval = (
-        chooser.draw_start_time(),
-        chooser.election_timeout * chooser.draw_integer(1, 8) // 4,
-    )
+    at = chooser.draw_start_time()
+    interval = chooser.election_timeout * chooser.draw_integer(1, 8) // 4
     faults: list[Fault] = []
     for turn in range(chooser.draw_integer(1, 4)):
-        when, target = at + turn * interval, chooser.draw_machine()
+        when = at + turn * interval
+        target = chooser.draw_machine()
         faults.append(Transfer(when, target))
         match chooser.draw_integer(0, 5):
             case 1:
@@ -492,12 +493,11 @@ def _draw_stale_leader(chooser: PlanChooser) -> list[Fault]:
     The election may happen before the old lease expires. Replies to the old leader may be delayed
     or duplicated.
     """
-    tick, min_timeout = chooser.plan.tick, chooser.plan.election_ticks * chooser.plan.tick
+    tick = chooser.plan.tick
+    min_timeout = chooser.plan.election_ticks * chooser.plan.tick
     # Start early enough for the other members to hold an election.
-    at, span = (
-        min(chooser.draw_start_time(), max(0, chooser.plan.fault_phase - 2 * min_timeout)),
-        min_timeout * chooser.pick(2, 3),
-    )
+    at = min(chooser.draw_start_time(), max(0, chooser.plan.fault_phase - 2 * min_timeout))
+    span = min_timeout * chooser.pick(2, 3)
     faults: list[Fault] = []
     # The first member is usually the leader, because most plans make it campaign at the start.
     likely_leader, *others = chooser.names
@@ -520,7 +520,8 @@ def _draw_stale_leader(chooser: PlanChooser) -> list[Fault]:
     match chooser.draw_integer(0, 3):
         case 1 | 2 as drawn:
             reply_type = ("ReadProbeReply", "LeaderHeartbeatReply")[chooser.draw_integer(0, 3) // 3]
-            before, delay = max(0, at - min_timeout), min_timeout * chooser.draw_integer(2, 8) // 4
+            before = max(0, at - min_timeout)
+            delay = min_timeout * chooser.draw_integer(2, 8) // 4
             faults.append(Replay(before, min_timeout, reply_type, delay))
             if drawn == 2:
                 faults.append(Link(before, min_timeout, ANY, LEADER, drop=(reply_type,)))
@@ -545,7 +546,8 @@ def _draw_stale_leader(chooser: PlanChooser) -> list[Fault]:
 
 def _draw_write_burst(chooser: PlanChooser) -> list[Fault]:
     """Write many entries at once; the leader may be isolated or crash before they are committed."""
-    at, count = chooser.draw_start_time(), chooser.pick(5, 20, 60)
+    at = chooser.draw_start_time()
+    count = chooser.pick(5, 20, 60)
     burst = Burst(at, LEADER, count)
     match chooser.draw_integer(0, 4):
         case 1 | 2:
@@ -611,7 +613,8 @@ def _draw_membership_changes(chooser: PlanChooser) -> list[Fault]:
                     drop=("AppendEntries",),
                 )
             )
-            newcomer, soon = change.by or change.node, chooser.election_timeout // 8
+            newcomer = change.by or change.node
+            soon = chooser.election_timeout // 8
             faults += [Campaign(at + turn * soon, newcomer) for turn in range(1, 5)]
         at += interval
     return [fault for fault in faults if fault.at < chooser.plan.fault_phase]
@@ -620,7 +623,8 @@ def _draw_membership_changes(chooser: PlanChooser) -> list[Fault]:
 def _draw_membership_change(chooser: PlanChooser, at: int) -> Change:
     spares = chooser.plan.machines[len(chooser.names) :]
     spare = chooser.pick(*spares)
-    joint, span = chooser.draw_integer(0, 2) == 1, chooser.election_timeout * chooser.pick(2, 1, 6)
+    joint = chooser.draw_integer(0, 2) == 1
+    span = chooser.election_timeout * chooser.pick(2, 1, 6)
     match chooser.draw_integer(0, 9):
         case 0 | 1:
             return Change(at, "learn", spare, joint=joint, span=span)

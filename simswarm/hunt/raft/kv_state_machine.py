@@ -29,8 +29,11 @@ READ, WRITE, APPEND, CAS = OPS = ("read", "write", "append", "cas")
 GET = "get"
 """The operation name of a read that bypasses the log (ReadIndex or lease)."""
 OPEN = "open"
-CHANGE, TRANSFER, CAMPAIGN, ROTATE = "change", "transfer", "campaign", "rotate"
-"""Requests of the operator; they are not commands of the state machine."""
+# Requests of the operator; they are not commands of the state machine.
+CHANGE = "change"
+TRANSFER = "transfer"
+CAMPAIGN = "campaign"
+ROTATE = "rotate"
 OPERATOR = -1_000_000
 """The operator's client number."""
 BURST_CLIENT = -2_000_000
@@ -114,7 +117,8 @@ class KVStateMachine:
     def apply(self, index: int, data: bytes) -> Output | int | Expired:
         """Apply the command in a log entry, unless it is a duplicate, and return its output."""
         self.index = index
-        command, sessions = decode_command(data), self.sessions
+        command = decode_command(data)
+        sessions = self.sessions
         if command.op == OPEN:
             return sessions.open(index, command.stamp)
         session = command.session or command.client

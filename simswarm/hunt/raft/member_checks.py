@@ -79,8 +79,11 @@ class ElectionTimeoutChecker:
 
     def on_boot(self, raft: Raft) -> None:
         """Reset the tracked election timer and leader after the member has (re)started."""
-        self._since, self._heard = 0, _NEVER
-        self._leader, self._term, self._ticks = raft.leader, raft.term, raft.ticks
+        self._since = 0
+        self._heard = _NEVER
+        self._leader = raft.leader
+        self._term = raft.term
+        self._ticks = raft.ticks
 
     def check(self, raft: Raft, input: Input, tag: int, effects: Sequence[Effect]) -> None:
         """Check the election invariants after the member has handled one input.
@@ -99,7 +102,8 @@ class ElectionTimeoutChecker:
             elif tag == _SNAPSHOT and raft.leader == raft_id(input.source):
                 self._since = ticks
         elif ticks not in (0, self._ticks) and raft.role is not Role.LEADER and _can_campaign(raft):
-            waited, timeout = ticks - self._since, raft.election_timeout
+            waited = ticks - self._since
+            timeout = raft.election_timeout
             text = "{} started no election after {} ticks without a leader; its timeout is {}"
             rule = "election timeouts start elections"
             self._require(rule, waited < timeout, text, self._name, waited, timeout)
@@ -107,10 +111,13 @@ class ElectionTimeoutChecker:
             self._since = 0
         if raft.leader == NO_LEADER:
             self._heard = _NEVER
-        self._leader, self._term, self._ticks = raft.leader, raft.term, ticks
+        self._leader = raft.leader
+        self._term = raft.term
+        self._ticks = ticks
 
     def _on_leader_message(self, raft: Raft, delivery: Deliver, tag: int) -> None:
-        source, term = raft_id(delivery.source), decode_term(delivery.frame)
+        source = raft_id(delivery.source)
+        term = decode_term(delivery.frame)
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
@@ -203,7 +210,8 @@ class ProbeChecker:
             self._count_rejection(name, raft, tracked)
         if progress.state is not ProgressState.PROBE or progress.match != tracked.match:
             tracked.rejections = 0
-        tracked.next, tracked.match = progress.next, progress.match
+        tracked.next = progress.next
+        tracked.match = progress.match
 
     def _count_rejection(self, name: str, raft: Raft, follower: _FollowerProgress) -> None:
         term = raft.log.term_at(follower.next - 1) or 0

@@ -44,11 +44,13 @@ class MemberInspector:
 
     def detect_events(self, host: Host, effects: list[Effect]) -> list[str]:
         """Return the Raft events, such as `vote`, that the member's last input caused."""
-        node, name = host.node, host.name
+        node = host.node
+        name = host.name
         if not isinstance(node, HuntNode):
             return []
         events = []
-        tags, files = [], []
+        tags = []
+        files = []
         for effect in effects:
             if type(effect) is Send:
                 tags.append(peek_tag(effect.frame))
@@ -78,11 +80,13 @@ class MemberInspector:
 
 def find_leader(world: SimulatedWorld) -> str:
     """Return the name of the leader with the highest term, or "" if there is no leader."""
-    newest_term, leader = 0, ""
+    newest_term = 0
+    leader = ""
     for name, host in world.hosts.items():
         node = host.node
         if isinstance(node, HuntNode):
             raft = node.raw.raft
             if raft.term > newest_term and raft.role is Role.LEADER:
-                newest_term, leader = raft.term, name
+                newest_term = raft.term
+                leader = name
     return leader

@@ -184,7 +184,8 @@ class Nemesis:
             self.tracker.record_stopped_targets(fault, members, end)
 
     def _inject_machine_fault(self, name: str, fault: MachineFault) -> None:
-        span, world = fault.span, self.world
+        span = fault.span
+        world = self.world
         self.tracker.record_machine_fault(name, fault)
         match fault:
             case BadDisk():
@@ -309,7 +310,8 @@ class Nemesis:
         names = tuple(self.world.hosts)
         start = names.index(name)
         rotated = names[start:] + names[:start]
-        apart, others = rotated[: 1 + fault.company], rotated[1 + fault.company :]
+        apart = rotated[: 1 + fault.company]
+        others = rotated[1 + fault.company :]
         if others:
             self.fired["isolate"] += 1
             self._require_running_member(fault, apart, fault.span)
@@ -327,7 +329,8 @@ class Nemesis:
         return self.world.set_link(sources, targets, _CUT, oneway=True)
 
     def _inject_link_fault(self, fault: Link) -> None:
-        sources, targets = self._resolve_targets(fault.source), self._resolve_targets(fault.target)
+        sources = self._resolve_targets(fault.source)
+        targets = self._resolve_targets(fault.target)
         if not sources or not targets:
             return
         self._require_running_member(fault, sources, fault.span)
@@ -457,7 +460,8 @@ class Nemesis:
         self._core = core
         self.operator.stop()
         self.replays.stop()
-        world, plan = self.world, self.plan
+        world = self.world
+        plan = self.plan
         world.heal()
         self.cuts.clear()
         # on a network that is too slow for its tick, a correct group would lose its leaders

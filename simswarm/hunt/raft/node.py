@@ -154,7 +154,8 @@ class HuntNode:
         """Return the id of a pending client read that Raft no longer tracks, or else 0."""
         if not self._reads:
             return 0
-        reads, own = self.raw.raft.reads, self.raw.raft.id
+        reads = self.raw.raft.reads
+        own = self.raw.raft.id
         known = [*reads.forwarded, *reads.failed]
         for _, request in reads.confirmed:
             known.append(request)
@@ -173,7 +174,9 @@ class HuntNode:
         """Handle one input, and return the resulting effects."""
         self._out.now = now
         if self.applied or self.served or self.restored:
-            self.applied, self.served, self.restored = [], [], 0
+            self.applied = []
+            self.served = []
+            self.restored = 0
         self._last_earlier_read = self._last_read
         consensus = self.consensus
         # not `match`: with msgspec's classes, each case that doesn't match is slow
@@ -242,7 +245,8 @@ class HuntNode:
 
     def apply(self, entry: Entry) -> None:
         """Apply a committed entry to the key-value store, and respond to its client."""
-        registers, data = self.registers, entry.data
+        registers = self.registers
+        data = entry.data
         if not data or entry.kind is not EntryKind.NORMAL:
             requests = self._operator_requests
             requests.report_effect(requests.changes.get((entry.index, entry.term)))
@@ -308,7 +312,8 @@ class HuntNode:
 
     def _on_operator_request(self, call: int, request: Command) -> None:
         """Handle an admin request, such as a membership change or a leadership transfer."""
-        requests, raft = self._operator_requests, self.raw.raft
+        requests = self._operator_requests
+        raft = self.raw.raft
         if request.number <= requests.cancelled:
             self._redirect_to_leader(call)
             return
@@ -377,7 +382,8 @@ class MemberBooter:
     ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
         """Start a member from its disk contents; return the member and its startup effects."""
         out = Outbox(codec.encode, now)
-        plan, name = self._plan, config.name
+        plan = self._plan
+        name = config.name
         boots = self._boots[name] = self._boots.get(name, 0) + 1
         pre_vote = plan.pre_vote != (plan.toggle_pre_vote and boots % 2 == 0)
         try:

@@ -240,7 +240,8 @@ class Operator:
         name = self._resolve_target(request.node)
         if not name:
             return None
-        id, member_ids = raft_id(name), members.member_ids(membership)
+        id = raft_id(name)
+        member_ids = members.member_ids(membership)
         parts: list[MemberChange] = []
         match request.change:
             case "add" | "learn" if id not in member_ids and id not in self._removed:

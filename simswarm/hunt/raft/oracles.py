@@ -179,16 +179,21 @@ class Oracles:
         if not isinstance(node, HuntNode):
             self.count("disk refused")
             return
-        state, raft = self._states[host.name], node.raw.raft
-        state.node, state.raft, state.log = node, raft, raft.log
+        state = self._states[host.name]
+        raft = node.raw.raft
+        state.node = node
+        state.raft = raft
+        state.log = raft.log
         state.led = state.pending = 0
-        state.config, state.snapshot = raft.membership, None
+        state.config = raft.membership
+        state.snapshot = None
         state.election.on_boot(raft)
         state.leadership.on_boot()
         state.followed = self.safety.on_boot(host.name, node.consensus.recovered)
         self.durability.on_boot(host.name, node.consensus.recovered)
         if state.kept:
-            kept, recovered = state.kept, self.durability.get_durable_index(host.name)
+            kept = state.kept
+            recovered = self.durability.get_durable_index(host.name)
             text = "{} had {} durable entries when it crashed, but recovered only {}"
             self._require(
                 "durable data is read back", recovered >= kept, text, host.name, kept, recovered
@@ -204,7 +209,8 @@ class Oracles:
         self._steps += 1
         if not self._steps % CHECK_EVERY:
             self._work_limit.check(self._steps, self.safety.committed)
-        state, tag = self._states[host.name], 0
+        state = self._states[host.name]
+        tag = 0
         if type(input) is Deliver:
             tag = peek_tag(input.frame)
         elif type(input) is Written:
@@ -214,7 +220,8 @@ class Oracles:
             else:
                 self.count("write failed")
         if self._leases and state.led and reads.has_lease(state.raft):
-            led, newest = state.led, self._newest
+            led = state.led
+            newest = self._newest
             text = "{} holds a lease for term {}, but term {} already has a leader"
             self._require("a lease is exclusive", led >= newest, text, state.name, led, newest)
         state.election.check(state.raft, input, tag, effects)
@@ -237,7 +244,8 @@ class Oracles:
     def on_crash(self, host: Host) -> None:
         """Record a crash: messages that have not been sent are lost."""
         self.rules.on_crash(host.name)
-        state, durable = self._states[host.name], self.durability.get_durable_index(host.name)
+        state = self._states[host.name]
+        durable = self.durability.get_durable_index(host.name)
         if state.node.wal.is_deferring:
             # A leader's snapshot is being written; once durable, it replaces the log.
             durable = min(durable, state.log.persisted)
@@ -248,7 +256,9 @@ class Oracles:
     def _check_member_after_step(
         self, state: MemberState, effects: list[Effect], input: Input | None = None
     ) -> None:
-        raft, node, name = state.raft, state.node, state.name
+        raft = state.raft
+        node = state.node
+        name = state.name
         if effects:
             self._on_effects(state, effects)
             if type(input) is TimerFired and not raft.is_voter:
@@ -274,10 +284,8 @@ class Oracles:
             state.led = 0
             if raft.leader != NO_LEADER:
                 holds = self._leaders.get(raft.term) == raft.leader
-                rule, text = (
-                    "only elected leaders are followed",
-                    "{} follows m{}, which was not elected leader of term {}",
-                )
+                rule = "only elected leaders are followed"
+                text = "{} follows m{}, which was not elected leader of term {}"
                 self._require(rule, holds, text, name, raft.leader, raft.term)
         if node.served:
             self._check_served_reads(state)
@@ -307,7 +315,8 @@ class Oracles:
                     self._on_log_write(state, write)
 
     def _on_log_write(self, state: MemberState, write: Write) -> None:
-        heads, followed = decode_record_headers(write.records), state.followed
+        heads = decode_record_headers(write.records)
+        followed = state.followed
         for head in heads:
             if type(head) is HardState:
                 self.ballots.on_write_requested(state.name, head, write.token)
@@ -317,13 +326,15 @@ class Oracles:
             self.count("entry replaced")
         # A term that a member has won by its own vote alone is used again if the disk forgets it.
         # No other member has seen its entries then, so they are not compared.
-        known, followed.known = followed.known, followed.known and not state.raft.term_unwritten
+        known = followed.known
+        followed.known = followed.known and not state.raft.term_unwritten
         self.rules.on_write_requested(state.name, write, heads)
         followed.known = known
 
     def _on_entry(self, state: MemberState, entry: EntryHeader) -> None:
         """Check that an entry that a member writes was created by the leader of its term."""
-        term, raft = entry.term, state.raft
+        term = entry.term
+        raft = state.raft
         if raft.role is not Role.LEADER or raft.term != term:
             holds = entry.index <= self._ends.get(term, 0)
             text = "{} wrote entry {} of term {}, which the leader of that term never created"
@@ -340,11 +351,10 @@ class Oracles:
         self._require("only voters start elections", not asks, text, state.name, config)
 
     def _check_durable_index(self, state: MemberState) -> None:
-        believed, durable = state.raft.log.persisted, self.durability.get_durable_index(state.name)
-        rule, text = (
-            "durable index is correct",
-            "{} considers entry {} durable, but the log on its disk ends at entry {}",
-        )
+        believed = state.raft.log.persisted
+        durable = self.durability.get_durable_index(state.name)
+        rule = "durable index is correct"
+        text = "{} considers entry {} durable, but the log on its disk ends at entry {}"
         self._require(
             rule, believed <= durable, text, state.name, believed, durable, entry=believed
         )
@@ -359,10 +369,8 @@ class Oracles:
             return
         if state.node.wal.deferred or other.node.wal.deferred:
             return  # a log on disk is about to be replaced by a snapshot
-        leader_entry, follower_entry = (
-            state.followed.at(progress.match),
-            other.followed.at(progress.match),
-        )
+        leader_entry = state.followed.at(progress.match)
+        follower_entry = other.followed.at(progress.match)
         if leader_entry is not None and follower_entry is not None:
             text = "{0} records match index {2} for {1}, but their entries at that index differ"
             rule = "follower progress is correct"
@@ -373,7 +381,8 @@ class Oracles:
     # ── elections and commits ────────────────────────────────────────────────────────────────
 
     def _on_leader_elected(self, state: MemberState) -> None:
-        raft, config = state.raft, state.config
+        raft = state.raft
+        config = state.config
         self._leaders.setdefault(raft.term, raft.id)
         self._newest = max(self._newest, raft.term)
         for other in self._states.values():
@@ -392,16 +401,15 @@ class Oracles:
         if raft.term < self._config_term:
             return  # Delayed votes have elected it, but a later term has deposed it already.
         committed = self.reference.config
-        holds, text = (
-            quorums_overlap(config, committed),
-            "{} was elected in configuration {}, but the committed configuration is {}",
-        )
+        holds = quorums_overlap(config, committed)
+        text = "{} was elected in configuration {}, but the committed configuration is {}"
         configs = format_config(config), format_config(committed)
         self._require("quorums overlap", holds, text, state.name, *configs)
 
     def _on_commit(self, state: MemberState) -> None:
         """Check Raft's safety invariants after a member's commit index changes or it is elected."""
-        raft, name = state.raft, state.name
+        raft = state.raft
+        name = state.name
         if state.node.wal.is_deferring:
             return  # a leader's snapshot is still being written, and the log begins after it
         self.safety.on_step(name, raft)
@@ -416,17 +424,23 @@ class Oracles:
 
         Return True if any of the entries is a membership change.
         """
-        node, reference, name = state.node, self.reference, state.name
+        node = state.node
+        reference = self.reference
+        name = state.name
         if node.restored:
             self._check_installed_snapshot(state)
-        effects, changes = reference.effects, False
+        effects = reference.effects
+        changes = False
         for applied in node.applied:
-            entry, value, output = applied.entry, applied.value, applied.output
+            entry = applied.entry
+            value = applied.value
+            output = applied.output
             index = entry.index
             changes = changes or entry.kind is EntryKind.CONFIG
             if index == len(effects):
                 reference.apply(entry)
-                duplicate, first = reference.duplicate_effect, reference.first_effect
+                duplicate = reference.duplicate_effect
+                first = reference.first_effect
                 self._require("exactly once", not duplicate, "{}", duplicate, entry=first)
                 if entry.kind is EntryKind.CONFIG:
                     self._config_term = self._commit_term
@@ -458,7 +472,8 @@ class Oracles:
             self._joint_term = entry.term
         elif before.outgoing and entry.term != self._joint_term:
             self.count("joint configuration left by another leader")
-        old_ids, new_ids = members.member_ids(before), members.member_ids(after)
+        old_ids = members.member_ids(before)
+        new_ids = members.member_ids(after)
         if any(id not in old_ids for id in new_ids):
             self.count("member added")
         if any(id in before.learners and id in after.voters for id in new_ids):
@@ -471,7 +486,8 @@ class Oracles:
         """Compare a member's state with the reference model after it has installed a snapshot."""
         index = state.node.restored
         self.count("snapshot installed")
-        node, rule = state.node, "snapshots match the log"
+        node = state.node
+        rule = "snapshots match the log"
         text = "{} installed a snapshot at entry {}, which no member has applied"
         self._require(rule, index <= self.reference.index, text, state.name, index, entry=index)
         if not node.applied:
@@ -484,7 +500,8 @@ class Oracles:
         snapshot = state.raft.snapshot
         state.snapshot = snapshot
         assert snapshot is not None, "expected the Raft member to have a snapshot"
-        index, reference = snapshot.index, self.reference
+        index = snapshot.index
+        reference = self.reference
         if state.node.wal.is_deferring and index <= self.safety.committed:
             has_entry = self.safety.has_committed_prefix(state.name, index)
             text = "{} already has entry {}, but discards its log for a snapshot at that index"
@@ -493,7 +510,8 @@ class Oracles:
         if index > reference.index:
             return  # the snapshot is checked later, when it is installed
         self.count("snapshot made")
-        rule, at = "snapshots match the log", f"{state.name}'s snapshot of entry {index}"
+        rule = "snapshots match the log"
+        at = f"{state.name}'s snapshot of entry {index}"
         expected = reference.config_at(index)
         configs = format_config(snapshot.membership), format_config(expected)
         text = "{} has the configuration {}; expected {}"
@@ -521,8 +539,10 @@ class Oracles:
 
     def _check_proposed_membership_change(self, state: MemberState) -> None:
         """Check the preconditions of a membership change, if the leader has just proposed one."""
-        raft, log = state.raft, state.raft.log
-        index, state.pending = raft.pending_change, raft.pending_change
+        raft = state.raft
+        log = state.raft.log
+        index = raft.pending_change
+        state.pending = raft.pending_change
         if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
             return
         if log.entry(index).kind is not EntryKind.CONFIG:

@@ -52,8 +52,10 @@ RECOVERY_TIMEOUTS = 20
 is practically impossible."""
 STREAM_RECOVERY = 6 * SECOND
 """Extra recovery time that lets connections on partitioned links time out."""
-SETTLE_TIMEOUTS, STABLE_TIMEOUTS = 2, 2
-"""Maximum election timeouts until old faults have no effect, and for which the leader must last."""
+SETTLE_TIMEOUTS = 2
+"""Maximum election timeouts until old faults have no effect."""
+STABLE_TIMEOUTS = 2
+"""Maximum election timeouts for which the leader must last."""
 _CHECK_INTERVAL = 50 * MILLISECOND
 _HALF_LOST = LinkFault(loss=500_000)
 _NO_LEADER = ("a leader is elected", "there is still no leader")
@@ -226,7 +228,8 @@ class Recovery:
         Raises:
             InvariantViolated: a condition isn't met in time.
         """
-        world, core = self.world, self.core
+        world = self.world
+        core = self.core
         probe = Probe(world, self.clients, core, Command(-1, 1, "write", "probe", "y"))
         lossy = world.set_link(core, core, _HALF_LOST)
         world.run(world.now + self.plan.tick * MILLISECOND)
@@ -292,7 +295,8 @@ class Recovery:
         )
 
     def _is_following(self, name: str, leader: HuntNode) -> bool:
-        raft, node = leader.raw.raft, self._get_node(name)
+        raft = leader.raw.raft
+        node = self._get_node(name)
         if raft_id(name) not in members.member_ids(raft.membership):
             return True
         return node is not None and (node.raw.raft.term, node.raw.raft.leader) == (

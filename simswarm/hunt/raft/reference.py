@@ -118,7 +118,8 @@ class ReferenceModel:
             return (command.key, self._values.get(command.key), None)
         _, number, output = known or (0, 0, None)
         if command.number > number:
-            number, output = command.number, self._execute_command(index, command)
+            number = command.number
+            output = self._execute_command(index, command)
         else:
             self.repeated += 1
             if command.number < number:
@@ -190,7 +191,8 @@ class MembershipTracker:
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Apply the member's newly applied entries to the reference model."""
-        node, reference = host.node, self.reference
+        node = host.node
+        reference = self.reference
         if isinstance(node, HuntNode):
             for applied in node.applied:
                 if applied.entry.index == len(reference.effects):

@@ -69,7 +69,10 @@ LOSSY = "slow"
 Two consecutive lost heartbeats can start an election, so leader stability isn't checked with this
 profile.
 """
-PASSED, VIOLATED, NOT_RECOVERABLE, UNKNOWN = "passed", "violated", "not recoverable", "unknown"
+PASSED = "passed"
+VIOLATED = "violated"
+NOT_RECOVERABLE = "not recoverable"
+UNKNOWN = "unknown"
 UNCHECKED = "unchecked"
 OracleSet = Literal["all", "clients"]
 """The checks to run: `all`, or `clients` for black-box checks of responses and exceptions only."""
@@ -210,11 +213,13 @@ class Trial:
 
     def run_plan(self, *, keep_trace: bool = False) -> Outcome:
         """Run the plan until it ends or an invariant is violated, and return the outcome."""
-        verdict, violation = UNKNOWN, InvariantViolated("", "")
+        verdict = UNKNOWN
+        violation = InvariantViolated("", "")
         try:
             verdict = self.run_phases()
         except InvariantViolated as broken:
-            verdict, violation = VIOLATED, broken
+            verdict = VIOLATED
+            violation = broken
         missed = () if verdict == VIOLATED else self.nemesis.tracker.list_missed_faults()
         if verdict == PASSED and any(miss.fault in self.plan.required for miss in missed):
             verdict = UNCHECKED
@@ -250,7 +255,8 @@ class Trial:
         They are chosen among the members with intact disks, starting at `plan.core_first`. More
         than `plan.core` are chosen if that is necessary for a quorum.
         """
-        plan, nemesis = self.plan, self.nemesis
+        plan = self.plan
+        nemesis = self.nemesis
         known = nemesis.list_started_members()
         start = plan.core_first % len(known)
         gone = {**nemesis.lost, **nemesis.removed}
@@ -358,12 +364,15 @@ class _BuiltinRaftTrial(Trial):
             raise
         except Exception as error:
             # No injected fault justifies a failed assertion or any other exception in a member.
-            kind, last = type(error).__name__, traceback.extract_tb(error.__traceback__)[-1]
+            kind = type(error).__name__
+            last = traceback.extract_tb(error.__traceback__)[-1]
             message = f"{error} ({Path(last.filename).name}, {last.name})"
             raise InvariantViolated(f"no impossible state ({kind})", message) from error
 
     def _run_faults_and_recovery(self) -> str:
-        plan, world, clients = self.plan, self.world, self.clients
+        plan = self.plan
+        world = self.world
+        clients = self.clients
         self.run_fault_phase()
         self._boot_damaged_members()
         core = self.choose_core()
@@ -371,7 +380,8 @@ class _BuiltinRaftTrial(Trial):
         if not self.can_recover(core):
             return UNKNOWN if not clients.check_history() else NOT_RECOVERABLE
         inside = self.oracle_set == "all"
-        operator, reference = self.nemesis.operator, self.oracles.reference
+        operator = self.nemesis.operator
+        reference = self.oracles.reference
         recovery = Recovery(
             world, plan, clients, operator, core, self._recovery_checks, reference, inside=inside
         )
@@ -399,7 +409,8 @@ class _BuiltinRaftTrial(Trial):
         nemesis = self.nemesis
         counts = {**self.oracles.counters, **nemesis.fired}
         counts["operations"] = len(self.clients.history)
-        reference, elections = self.oracles.reference, counts["elections"]
+        reference = self.oracles.reference
+        elections = counts["elections"]
         terms = [
             host.node.raw.raft.term
             for host in self.world.hosts.values()

@@ -83,7 +83,8 @@ FAULTS: Items[Plan] = Items(attrgetter("faults"), _copy_plan_with_faults)
 
 def _shorten_fault_phase(shrinker: PlanShrinker) -> None:
     """Try to end the fault phase at the violation, removing all later faults."""
-    best, end = shrinker.best, shrinker.result.at_ns // 1_000_000 + 1
+    best = shrinker.best
+    end = shrinker.result.at_ns // 1_000_000 + 1
     if end < best.fault_phase:
         early = tuple(fault for fault in best.faults if fault.at <= end)
         shrinker.attempt(replace(best, fault_phase=end, faults=early))

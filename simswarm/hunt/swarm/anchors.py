@@ -96,7 +96,8 @@ def _move_expectation(expectation: Expectation, anchors: Mapping[str, _Anchor]) 
 def _move_times(holder: object, anchors: Mapping[str, _Anchor]) -> dict[str, Moment | Window]:
     """Return new values for those of the keys `after` and `during` that refer to an anchor."""
     changes: dict[str, Moment | Window] = {}
-    after, during = getattr(holder, "after", None), getattr(holder, "during", None)
+    after = getattr(holder, "after", None)
+    during = getattr(holder, "during", None)
     if after is not None:
         changes["after"] = _move_moment(after, anchors)
     match during:

@@ -63,7 +63,8 @@ class FaultFreeControl:
 
     def __init__(self, scenario: Scenario, failure: Failure, play: Play = run_scenario) -> None:
         self._failure = failure
-        self._play, self._strategy = play, scenario.cluster.strategy
+        self._play = play
+        self._strategy = scenario.cluster.strategy
         self._known: dict[str, bool] = {}
         self._drawn_alone = any(is_generated_event(event) for event in scenario.events)
         self._removed_verbs = FAULTS
@@ -72,7 +73,8 @@ class FaultFreeControl:
         self.is_usable = self.needs_faults
         """True if the original scenario passes without its faults, or else without any events."""
         if not self.needs_faults:
-            self._drawn_alone, self._removed_verbs = False, ACTIONS
+            self._drawn_alone = False
+            self._removed_verbs = ACTIONS
             self.is_usable = self.passes_without_faults(scenario)
 
     def play(self, scenario: Scenario) -> RunOutcome:

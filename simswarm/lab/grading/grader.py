@@ -37,7 +37,8 @@ class Grade:
     @property
     def failure(self) -> str:
         """The reason why the stage failed, or an empty string if it passed."""
-        report, stage = self.report, self.stage
+        report = self.report
+        stage = self.stage
         if report.findings and report.findings[0].outcome.cause == BAD_IMPORT:
             return f"an import failed: {IMPORT_RULE}"
         if report.findings and report.findings[0].outcome.cause == NO_CLASS:
@@ -56,7 +57,8 @@ class Grade:
 
     def as_json(self, page: Path) -> dict[str, Any]:
         """Return the result as a Gradescope test entry, and save any counterexample to `page`."""
-        output, extra = self.report.format_for_command_line()[:MAX_OUTPUT], {}
+        output = self.report.format_for_command_line()[:MAX_OUTPUT]
+        extra = {}
         remove_file(page)
         if self.report.findings:
             extra = {"invariant": self.report.invariant}

@@ -36,8 +36,9 @@ IMPORT_RULE = (
     "aren't available in grading"
 )
 MISSING_CLASS = "the submission doesn't define the class to be graded"
-BAD_IMPORT, NO_CLASS = "missing module", "missing class"
-"""The causes of the errors for which the grader gives advice."""
+# The causes of the errors for which the grader gives advice.
+BAD_IMPORT = "missing module"
+NO_CLASS = "missing class"
 
 
 class _MissingClassError(Exception):
@@ -49,7 +50,8 @@ class Member:
 
     def __init__(self, make: Any, boot: NodeRequest) -> None:
         random.seed(boot.seed)  # a node that ignores `setup.random` is still deterministic
-        generator, timeout = random.Random(boot.seed), boot.max_election_timeout
+        generator = random.Random(boot.seed)
+        timeout = boot.max_election_timeout
         setup = Setup(boot.boot, boot.members, boot.files, generator, timeout, boot.seed)
         self._node: Node = make(setup)
         self._make_view = getattr(self._node, "view", None)
@@ -65,7 +67,8 @@ class Member:
         if view is not None and view != self._view:
             if view.leads not in (True, False):
                 raise TypeError(f"View.leads must be True or False, not {view.leads!r:.200}")
-            old, log = self._view.log if self._view else [], list(view.log)
+            old = self._view.log if self._view else []
+            log = list(view.log)
             keep = len(old) if log[: len(old)] == old else 0
             self._view = view._replace(log=log)
             update = ViewUpdate(

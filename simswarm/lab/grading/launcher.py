@@ -35,9 +35,17 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 NEW_MOUNTS, NEW_IPC, NEW_USER, NEW_PIDS, NEW_NETWORK = (1 << bit for bit in (17, 27, 28, 29, 30))
-READ_ONLY, NO_SUID, NO_DEVICES, NO_EXEC, REMOUNT = 1, 2, 4, 8, 32
-BIND, RECURSIVE, PRIVATE = 1 << 12, 1 << 14, 1 << 18
-SET_PARENT_DEATH_SIGNAL, SET_SECCOMP, SET_NO_NEW_PRIVILEGES = 1, 22, 38
+READ_ONLY = 1
+NO_SUID = 2
+NO_DEVICES = 4
+NO_EXEC = 8
+REMOUNT = 32
+BIND = 1 << 12
+RECURSIVE = 1 << 14
+PRIVATE = 1 << 18
+SET_PARENT_DEATH_SIGNAL = 1
+SET_SECCOMP = 22
+SET_NO_NEW_PRIVILEGES = 38
 NOBODY = 65534
 FIRST_USER = 2_000_000_000
 """The base of sandbox user ids. Adding the launcher's process id gives a unique user id."""
@@ -49,7 +57,9 @@ MACHINES = {"x86_64": (0xC000003E, 9, 319), "aarch64": (0xC00000B7, 222, 279)}
 """For each CPU architecture: its seccomp identifier, and the system call numbers of `mmap` and
 `memfd_create`.
 """
-IO_URING_SETUP, MEMFD_SECRET, FIRST_X32_CALL = 425, 447, 1 << 30
+IO_URING_SETUP = 425
+MEMFD_SECRET = 447
+FIRST_X32_CALL = 1 << 30
 SHARED_ANONYMOUS = 0x21
 
 
@@ -78,7 +88,9 @@ def launch(settings: dict[str, Any]) -> NoReturn:
 
 def _enter_namespaces(settings: dict[str, Any]) -> None:
     """Enter new namespaces and drop privileges. Only the isolated child process returns."""
-    user, group, own_user = os.geteuid(), os.getegid(), FIRST_USER + os.getpid()
+    user = os.geteuid()
+    group = os.getegid()
+    own_user = FIRST_USER + os.getpid()
     _call_libc("unshare", NEW_MOUNTS | NEW_IPC | NEW_PIDS | NEW_NETWORK | (NEW_USER if user else 0))
     if user:
         _write_file("/proc/self/setgroups", "deny")
@@ -108,7 +120,11 @@ def _block_shared_memory_syscalls() -> None:
     if (machine := os.uname().machine) not in MACHINES:
         raise OSError(f"isolation needs one of {', '.join(MACHINES)}, found {machine}")
     processor, mmap, memfd_create = MACHINES[machine]
-    load, mask, if_equal, if_at_least, return_value = 0x20, 0x54, 0x15, 0x35, 0x06
+    load = 0x20
+    mask = 0x54
+    if_equal = 0x15
+    if_at_least = 0x35
+    return_value = 0x06
     # operation, instructions to skip if true, and if false, operand
     program = (
         (load, 0, 0, 4),  # the processor

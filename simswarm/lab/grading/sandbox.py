@@ -56,7 +56,8 @@ class Submission:
                 or too large.
         """
         location, name = text.rsplit(":", 1) if ":" in text else (text, "")
-        path, (module, _, node_class) = Path(location), name.rpartition(".")
+        path = Path(location)
+        (module, _, node_class) = name.rpartition(".")
         if path.is_symlink():
             raise FailedPrecondition(
                 f"{path} is a symlink, which could point to another student's work"
@@ -81,7 +82,8 @@ class Sandbox:
 
     def __init__(self, submission: Submission, directory: Path) -> None:
         self._submission = submission
-        self._root, self._copy = directory / "root", directory / "submission"
+        self._root = directory / "root"
+        self._copy = directory / "submission"
         self._library = directory / "library"
         self._visible = find_visible_paths()
         _populate_package_directory(self._library)
@@ -119,7 +121,8 @@ class Sandbox:
 
     def program(self, *, isolated: bool) -> Program:
         """Return a node factory that runs the submission in subprocesses."""
-        file, node_class = f"./{self._submission.file}", self._submission.node_class
+        file = f"./{self._submission.file}"
+        node_class = self._submission.node_class
         # -S keeps installed packages off the import path, even without isolation.
         command = python_command("-S", "-m", HOST, file, node_class) if node_class else [file]
         name = node_class or f"lab.program({file!r})"

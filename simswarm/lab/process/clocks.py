@@ -102,7 +102,8 @@ def build_random_replacements(entropy: random.Random) -> Calls:
     def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
         _real_seed(generator, entropy.getrandbits(64) if a is None else a, version)
 
-    default_generator, pid = random.Random(entropy.getrandbits(64)), entropy.randrange(100, 32768)
+    default_generator = random.Random(entropy.getrandbits(64))
+    pid = entropy.randrange(100, 32768)
     return {
         **{
             f"random:{name}": getattr(default_generator, name)

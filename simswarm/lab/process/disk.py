@@ -25,8 +25,10 @@ from simswarm.lab.vocabulary import Save, Setup
 from simswarm.swarm.base.values import Value
 
 SECTOR = 512
-REMOVED, DIRECTORY, EVERY_FILE = 0, -1, -2
-"""Sentinel values that are used in place of an inode number."""
+REMOVED = 0
+# Sentinel values that are used in place of an inode number.
+DIRECTORY = -1
+EVERY_FILE = -2
 
 
 class Link(Value, frozen=True, tag=1):
@@ -74,7 +76,9 @@ class Disk:
         """The number of saves issued since boot, and the number that are confirmed as durable."""
         self.syncing = 0
         """The number of threads that wait in `fsync`."""
-        self._scheduler, self._emit, self._earlier_saves = scheduler, emit, len(setup.log)
+        self._scheduler = scheduler
+        self._emit = emit
+        self._earlier_saves = len(setup.log)
         records = [_records.decode(record) for record in setup.log]
         if lost_power and records:
             records.append(_PowerLoss(setup.random.getrandbits(32)))

@@ -46,8 +46,11 @@ class OpenFile(Descriptor):
     kind = stat.S_IFREG
 
     def __init__(self, disk: Disk, path: str, inode: int, flags: int) -> None:
-        self._disk, self._inode, self._flags = disk, inode, flags
-        self.path, self.position = path, 0
+        self._disk = disk
+        self._inode = inode
+        self._flags = flags
+        self.path = path
+        self.position = 0
         self.content = bytearray(_read_real_file(path)) if inode == _REAL else disk.contents[inode]
 
     def status(self) -> os.stat_result:
@@ -103,7 +106,8 @@ class Files:
     """The simulated file system of a machine, layered over the real file system."""
 
     def __init__(self, disk: Disk, descriptors: Descriptors) -> None:
-        self._disk, self.descriptors = disk, descriptors
+        self._disk = disk
+        self.descriptors = descriptors
         self._working_directory = DATA_DIRECTORY
         disk.inodes.setdefault(DATA_DIRECTORY, DIRECTORY)
 
@@ -286,10 +290,8 @@ class Files:
         )
 
     def _scandir(self, path: Any = ".") -> _ScandirIterator:
-        directory, shown = (
-            self._resolve_path(path),
-            "" if isinstance(path, int) else os.fsdecode(path),
-        )
+        directory = self._resolve_path(path)
+        shown = "" if isinstance(path, int) else os.fsdecode(path)
         statuses = {
             name: self.status(os.path.join(directory, name)) for name in self._listdir(directory)
         }
@@ -302,7 +304,9 @@ class _DirEntry:
     """A simulated `os.DirEntry`."""
 
     def __init__(self, directory: str, name: str, status: os.stat_result) -> None:
-        self.name, self.path, self._status = name, os.path.join(directory, name), status
+        self.name = name
+        self.path = os.path.join(directory, name)
+        self._status = status
 
     def is_dir(self, *, follow_symlinks: bool = True) -> bool:
         return stat.S_ISDIR(self._status.st_mode)

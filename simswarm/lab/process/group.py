@@ -49,7 +49,10 @@ class MachineGroup:
         self.exceptions: Counter[tuple[str, str]] = Counter()
         self.failed_requests: dict[str, str] = {}
         self.shared_packages = shared.imported_early
-        self._world, self._load, self._shared, self._repeats = world, load, shared, repeats
+        self._world = world
+        self._load = load
+        self._shared = shared
+        self._repeats = repeats
         self._seam = StdlibPatcher()
         self._boots: list[Machine] = []
         self._running: dict[str, Machine] = {}
@@ -119,7 +122,8 @@ class MachineGroup:
 
     def _detect_shared_variable_changes(self) -> None:
         if not self.changed_variable:
-            first, now = self._first_contents, self._snapshot_shared_variables()
+            first = self._first_contents
+            now = self._snapshot_shared_variables()
             self.changed_variable = next(iter(find_changed_variables(first.named, now.named)), "")
             self.suspect_variables.update(find_changed_variables(first.indirect, now.indirect))
 

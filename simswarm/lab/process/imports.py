@@ -131,7 +131,9 @@ class Imports:
     """A machine's private modules, which are in `sys.modules` only while the machine runs."""
 
     def __init__(self, shared: SharedCode, seam: StdlibPatcher, scheduler: Scheduler) -> None:
-        self._shared, self._seam, self._scheduler = shared, seam, scheduler
+        self._shared = shared
+        self._seam = seam
+        self._scheduler = scheduler
         self._packages: set[str] = set()
         self._own: dict[str, ModuleType] = {}
         self._hidden: dict[str, ModuleType] = {}
@@ -171,11 +173,13 @@ class Imports:
 
     def pop_private_modules(self) -> dict[str, ModuleType]:
         """Remove and return this machine's private modules."""
-        own, self._own = self._own, {}
+        own = self._own
+        self._own = {}
         return own
 
     def _find_loaded_modules(self, packages: set[str]) -> dict[str, ModuleType]:
-        prefixes, shared = tuple(packages), self._shared.adapter_modules
+        prefixes = tuple(packages)
+        shared = self._shared.adapter_modules
         return {
             name: module
             for name, module in sys.modules.copy().items()
@@ -218,7 +222,8 @@ class Imports:
         self.leave()
         try:
             with self._seam.unpatched():
-                lab_path, sys.path = sys.path, path
+                lab_path = sys.path
+                sys.path = path
                 try:
                     real_import(name, fromlist=parts)
                 finally:

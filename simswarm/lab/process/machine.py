@@ -102,7 +102,8 @@ class Machine:
     def __init__(
         self, setup: Setup, run: RunContext, load: Callable[[Machine], MachineProgram]
     ) -> None:
-        self.setup, self._run = setup, run
+        self.setup = setup
+        self._run = run
         self.log_lines: list[str] = []
         self._effects: list[Effect] = []
         self.emit = self._effects.append
@@ -111,7 +112,8 @@ class Machine:
         self.scheduler = scheduler = Scheduler(Random(setup.random.getrandbits(64)), longest_pause)
         self.threads = Threads(scheduler, self._on_thread_error)
         self.network = Network(setup, scheduler, self._send_packet, run.is_refusing, run.repeats)
-        self.stdin, self.stdout = Reader(), LineWriter(self.log_lines.append)
+        self.stdin = Reader()
+        self.stdout = LineWriter(self.log_lines.append)
         standard = self.stdin, self.stdout, LineWriter(self.log_lines.append)
         descriptors = Descriptors(scheduler, standard)
         self._clocks = Clocks(scheduler)
@@ -143,7 +145,9 @@ class Machine:
 
     def step(self, given: Input, now: int) -> list[Effect]:
         """Pass an input to the operating system, and run the threads that it wakes."""
-        scheduler, clocks, saves = self.scheduler, self._run.read_clocks(), self._disk.saves
+        scheduler = self.scheduler
+        clocks = self._run.read_clocks()
+        saves = self._disk.saves
         scheduler.now = max(scheduler.now, clocks.mono)
         self._clocks.wall_offset = clocks.wall - clocks.mono
         self.log_lines.clear()
@@ -200,7 +204,8 @@ class Machine:
         ]
         garbage.append(garbage)  # only the garbage collector frees a cycle
         del self._program
-        self._variables, self._view = build_output_suppressing_variables(), None
+        self._variables = build_output_suppressing_variables()
+        self._view = None
 
     def collect_garbage(self) -> None:
         """Collect garbage inside the simulation, so that finalizers can't touch real resources."""
@@ -243,7 +248,8 @@ class Machine:
             self._program.main()
         except BaseException as error:
             self.scheduler.current()  # ends this thread if the run is over
-            message, cause = describe_exception(error), classify_exception(error)
+            message = describe_exception(error)
+            cause = classify_exception(error)
             if isinstance(error, ModuleNotFoundError):
                 self.scheduler.abort(NotSimulated(f"the program can't start: {message}"))
         else:

@@ -38,7 +38,8 @@ from simswarm.lab.process.network import Datagram, Repeats
 from simswarm.lab.vocabulary import NotLeader, Request, Response
 from simswarm.worlds.sim.world import SimulatedWorld
 
-KEY_DOES_NOT_EXIST, PRECONDITION_FAILED = 20, 22
+KEY_DOES_NOT_EXIST = 20
+PRECONDITION_FAILED = 22
 DEFINITE_ERRORS = (1, 10, 11, 12, 14, 20, 21, 22, 30)
 """The Maelstrom error codes that guarantee that a request had no effect."""
 SERVICES = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
@@ -116,7 +117,9 @@ class _MaelstromNode:
 
     def __init__(self, program: Maelstrom, requests: dict[int, Command], machine: Machine) -> None:
         """Queue the `init` message. `requests` maps request ids to commands for all members."""
-        self._program, self._requests, self._machine = program, requests, machine
+        self._program = program
+        self._requests = requests
+        self._machine = machine
         self._members = {f"n{name[1:]}": name for name in machine.setup.members}
         self._id = f"n{machine.setup.name[1:]}"
         self._is_initialized = False
@@ -203,7 +206,9 @@ class _MaelstromNode:
             # Maelstrom's clients ignore such a reply.
             self._record_error_response(body, f" (in_reply_to matches no request of {client:.20})")
             return
-        emit, op, code = self._machine.emit, command.op, body.get("code")
+        emit = self._machine.emit
+        op = command.op
+        code = body.get("code")
         if body.get("type") == f"{op}_ok":
             emit(Response(id, {READ: _decode_value(body.get("value")), CAS: True, WRITE: None}[op]))
         elif body.get("type") != "error":

@@ -36,8 +36,10 @@ MAX_RETRIES = 40
 """Retransmissions until a connection times out: about two minutes."""
 CLOSE_DELAY = 30 * MILLISECOND
 """The delay before a killed peer's connections close, so that its last segments can arrive."""
-FREE_PACKETS, MAX_PACKETS = 200, 3000
-"""The number of consecutive packets sent without delay, and the number that counts as a flood."""
+FREE_PACKETS = 200
+"""The number of consecutive packets that are sent without delay."""
+MAX_PACKETS = 3000
+"""The number of consecutive packets that counts as a flood."""
 Kind = Literal["connect", "accept", "data", "close", "ack", "reset"]
 Repeats = Literal["any", "reordered", "none"]
 """The policy for late datagrams: `any` delivers duplicates too, `reordered` delivers each datagram
@@ -129,14 +131,18 @@ class Network:
         The `is_refusing` callback returns True for a peer that is reachable but whose process is
         dead.
         """
-        self.name, self.members = setup.name, setup.members
+        self.name = setup.name
+        self.members = setup.members
         self.listeners: dict[int, deque[Connection]] = {}
         """Port → its connections that the program hasn't accepted yet."""
         self.receivers: dict[int, Callable[[str, Datagram], None]] = {}
-        self._scheduler, self._emit, self._is_refusing = scheduler, emit, is_refusing
+        self._scheduler = scheduler
+        self._emit = emit
+        self._is_refusing = is_refusing
         self._repeats = repeats
         self._random = Random(setup.random.getrandbits(64))
-        self._boot, self._numbers = self._generate_connection_id(), count()
+        self._boot = self._generate_connection_id()
+        self._numbers = count()
         self._connections: dict[int, Connection] = {}
         self._timers: dict[Connection, int] = {}
         self._pending_acks: dict[Connection, None] = {}
@@ -159,14 +165,16 @@ class Network:
 
     def create_pair(self) -> tuple[Connection, Connection]:
         """Create a connected pair of local endpoints, like `socket.socketpair`."""
-        first, second = self._add_connection(0, self.name, 0), self._add_connection(0, self.name, 0)
+        first = self._add_connection(0, self.name, 0)
+        second = self._add_connection(0, self.name, 0)
         first.peer_id, second.peer_id = second.id, first.id
         first.is_established = second.is_established = True
         return first, second
 
     def send(self, connection: Connection, kind: Kind, data: bytes = b"") -> None:
         """Send a segment, and retransmit it until it is acknowledged."""
-        number, connection.sent = connection.sent, connection.sent + 1
+        number = connection.sent
+        connection.sent = connection.sent + 1
         if not connection.unacknowledged:
             self._set_timer(connection, RTO if connection.is_established else SYN_TIMEOUT)
         connection.unacknowledged.append((kind, number, data))
@@ -246,7 +254,8 @@ class Network:
 
     def _accept_datagram(self, datagram: Datagram) -> bool:
         """Record a datagram, and return True unless it must be dropped as late or duplicate."""
-        boot, number = datagram.boot, datagram.number
+        boot = datagram.boot
+        number = datagram.number
         if self._repeats == "reordered" and (boot, number) in self._seen_datagrams:
             return False
         if self._repeats == "none" and number <= self._newest_datagrams.get(boot, -1):
@@ -259,7 +268,8 @@ class Network:
         if segment.source not in self._seen_connects:
             self._seen_connects.add(segment.source)
             connection = self._add_connection(segment.port, peer, segment.source_port)
-            connection.peer_id, connection.received = segment.source, 1
+            connection.peer_id = segment.source
+            connection.received = 1
             self.send(connection, "accept")
 
     def _on_segment(self, connection: Connection, segment: Segment) -> None:
@@ -277,7 +287,8 @@ class Network:
             return
         if is_incoming:
             self.listeners[connection.port].append(connection)
-        connection.is_established, connection.peer_id = True, segment.source
+        connection.is_established = True
+        connection.peer_id = segment.source
         pending = connection.unacknowledged
         while pending and pending[0][1] < segment.acknowledged:
             pending.popleft()
@@ -329,7 +340,9 @@ class Network:
         self._drop_connection(connection, 0)
 
     def _drop_connection(self, connection: Connection, error: int) -> None:
-        connection.error, connection.has_ended, connection.is_shut = error, True, True
+        connection.error = error
+        connection.has_ended = True
+        connection.is_shut = True
         self._connections.pop(connection.id, None)
         self._timers.pop(connection, None)
 

@@ -132,7 +132,8 @@ class Process:
 
         def create(machine: Machine) -> Process:
             adapter = cls.__new__(cls)
-            adapter.name, adapter.others = machine.setup.name, machine.setup.others
+            adapter.name = machine.setup.name
+            adapter.others = machine.setup.others
             adapter.__names = (adapter.name, *adapter.others)  # a subclass may reuse those two
             return adapter
 
@@ -147,7 +148,8 @@ class _AdaptedProgram:
     """Connects an instance of a `Process` subclass to its simulated machine."""
 
     def __init__(self, adapter: Process, machine: Machine) -> None:
-        self._adapter, self._machine = adapter, machine
+        self._adapter = adapter
+        self._machine = machine
         self._is_async = iscoroutinefunction(adapter.serve)
         self._has_responded = False
         self.has_view = type(adapter).view not in (Process.view, None)

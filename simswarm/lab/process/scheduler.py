@@ -31,8 +31,10 @@ Calls = dict[str, Callable[..., Any]]
 """Replacements for functions and classes of the standard library, by `module:name`."""
 POLL_WEIGHT = 50
 """The cost of a poll for busy-loop detection. Reading a clock or taking a lock costs 1."""
-FIRST_SPIN, LATER_SPIN = 20 * POLL_WEIGHT, 4 * POLL_WEIGHT
-"""The cost of calls without I/O at which a thread is paused: the first time, and later times."""
+FIRST_SPIN = 20 * POLL_WEIGHT
+"""The cost of calls without I/O at which a thread is paused for the first time."""
+LATER_SPIN = 4 * POLL_WEIGHT
+"""The cost at which it is paused again."""
 MAX_SWITCHES = 1000
 """The maximum number of context switches before simulated time must advance."""
 MAX_EXITS = 100
@@ -89,7 +91,8 @@ class Scheduler:
         self.threads: list[Thread] = []
         self.running: Thread | None = None
         self.is_inspecting = False
-        self._random, self._longest_pause = random, longest_pause
+        self._random = random
+        self._longest_pause = longest_pause
         self._lab = getcurrent()
         self._idents = count(1)
         self._transfers = 0
@@ -163,7 +166,8 @@ class Scheduler:
 
     def _resume_thread(self, thread: Thread) -> Any:
         # asyncio keeps this state for each real thread, and all greenlets share one
-        loop, hooks = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        loop = asyncio._get_running_loop()
+        hooks = sys.get_asyncgen_hooks()
         task = _swap_current_asyncio_task(None)
         asyncio._set_running_loop(thread.loop)
         _swap_current_asyncio_task(thread.task)
@@ -173,7 +177,8 @@ class Scheduler:
             return thread.greenlet.switch()
         finally:
             self.running = None
-            thread.loop, thread.task = asyncio._get_running_loop(), _swap_current_asyncio_task(None)
+            thread.loop = asyncio._get_running_loop()
+            thread.task = _swap_current_asyncio_task(None)
             thread.generator_hooks = sys.get_asyncgen_hooks()
             asyncio._set_running_loop(loop)
             _swap_current_asyncio_task(task)
@@ -215,7 +220,9 @@ class Scheduler:
         thread = self.current()
         thread.spin += weight
         if thread.spin > (LATER_SPIN if thread.pause else FIRST_SPIN) and not self.is_inspecting:
-            thread.spin, thread.sends, transfers = 0, 0, self._transfers
+            thread.spin = 0
+            thread.sends = 0
+            transfers = self._transfers
             thread.pause = max(MILLISECOND, min(4 * thread.pause, self._longest_pause))
             self._suspend_thread(lambda: self._transfers != transfers, self.now + thread.pause)
 
@@ -254,7 +261,8 @@ class Scheduler:
         if self.is_inspecting:
             raise _WouldBlock
         thread = self.current()
-        thread.is_ready, thread.deadline = is_ready, deadline
+        thread.is_ready = is_ready
+        thread.deadline = deadline
         self._lab.switch()
         thread.is_ready = never
         self.current()

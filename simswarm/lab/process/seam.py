@@ -149,7 +149,8 @@ class StdlibPatcher:
     def raise_interrupt(self) -> None:
         """Re-raise the deferred exception of a signal handler, if there is one."""
         if self._interrupt is not None:
-            interrupt, self._interrupt = self._interrupt, None
+            interrupt = self._interrupt
+            self._interrupt = None
             raise interrupt
 
     def get_originals(self) -> dict[int, object]:
@@ -162,7 +163,9 @@ class StdlibPatcher:
             self._calls = calls
             self._apply_patches()
         _swap_variables(variables)
-        _active.calls, self._variables, self._scheduler = calls, variables, scheduler
+        _active.calls = calls
+        self._variables = variables
+        self._scheduler = scheduler
 
     def leave(self) -> None:
         """Stop redirecting standard library calls, and restore the lab's global variables."""
@@ -172,7 +175,8 @@ class StdlibPatcher:
     @contextmanager
     def unpatched(self) -> Iterator[None]:
         """Temporarily restore the real standard library, in order to import a shared module."""
-        calls, scheduler = _active.calls, self._scheduler
+        calls = _active.calls
+        scheduler = self._scheduler
         assert calls is not None
         assert scheduler is not None
         self.leave()
@@ -184,7 +188,8 @@ class StdlibPatcher:
             self.enter(calls, self._variables, scheduler)
 
     def _on_signal(self, handler: Callable[..., object], number: int, frame: object) -> None:
-        calls, _active.calls = _active.calls, None
+        calls = _active.calls
+        _active.calls = None
         try:
             handler(number, frame)
             return
@@ -223,7 +228,8 @@ class StdlibPatcher:
             setattr(target, attribute, replacement)
 
     def _collect_imported_name_patches(self, module: ModuleType) -> None:
-        names, replacements = vars(module), self._by_original
+        names = vars(module)
+        replacements = self._by_original
         is_python = "__builtins__" in names
         if is_python and not replacements.keys().isdisjoint(map(id, names.values())):
             for name, value in list(names.items()):

@@ -32,7 +32,8 @@ from simswarm.lab.process.scheduler import Calls
 from simswarm.swarm.base.time import SECOND
 
 Address = tuple[str, int]
-ANY_HOST, LOOPBACK = "0.0.0.0", "127.0.0.1"
+ANY_HOST = "0.0.0.0"
+LOOPBACK = "127.0.0.1"
 MAX_DATAGRAM = 65_507
 SENDS_PER_PAUSE = 10
 KEEPALIVE_SECONDS = 7200
@@ -43,7 +44,8 @@ class Sockets:
     """A machine's simulated `socket` module: name resolution, and state shared by its sockets."""
 
     def __init__(self, network: Network, descriptors: Descriptors) -> None:
-        self.network, self.descriptors = network, descriptors
+        self.network = network
+        self.descriptors = descriptors
         self.default_timeout: float | None = None
         self.ephemeral_ports = cycle(range(32768, 61000))
         self._members = {get_member_address(name): name for name in network.members}
@@ -121,8 +123,10 @@ class _Endpoint(Descriptor):
     kind = stat.S_IFSOCK
 
     def __init__(self, sockets: Sockets, family: int, type: int) -> None:
-        self._sockets, self._network = sockets, sockets.network
-        self.family, self.type = socket.AddressFamily(family), socket.SocketKind(type)
+        self._sockets = sockets
+        self._network = sockets.network
+        self.family = socket.AddressFamily(family)
+        self.type = socket.SocketKind(type)
         self.timeout = sockets.default_timeout
         self.address: Address = ANY_HOST, 0
         self.peer: Address | None = None
@@ -163,7 +167,8 @@ class _Endpoint(Descriptor):
     def pop_pending_error(self) -> int:
         if self.connection is None:
             return 0
-        error, self.connection.error = self.connection.error, 0
+        error = self.connection.error
+        self.connection.error = 0
         return error
 
     def read(self, size: int) -> bytes:
@@ -192,7 +197,8 @@ class _Endpoint(Descriptor):
         return data, None
 
     def write(self, data: bytes) -> None:
-        connection, scheduler = self.connection, self._sockets.descriptors.scheduler
+        connection = self.connection
+        scheduler = self._sockets.descriptors.scheduler
         scheduler.detect_busy_loop()
         if data and connection and connection.is_established and not connection.is_shut:
             self._throttle_sender()
@@ -219,7 +225,8 @@ class _Endpoint(Descriptor):
         """Pause a thread that sends continuously, so that responses and resets can reach it."""
         if self.family != AF_INET:  # asyncio wakes its loop through a socketpair.
             return
-        scheduler, connection = self._sockets.descriptors.scheduler, self.connection
+        scheduler = self._sockets.descriptors.scheduler
+        connection = self.connection
         thread = scheduler.current()
         if connection and thread.sends >= MAX_PACKETS:
             # Block as on a full send buffer: it is a flood only if the peer accepts the data.
@@ -257,9 +264,11 @@ class Socket:
         proto: int = 0,
         fileno: int | None = None,
     ) -> None:
-        self._sockets, self._descriptors = sockets, sockets.descriptors
+        self._sockets = sockets
+        self._descriptors = sockets.descriptors
         self._scheduler = sockets.descriptors.scheduler
-        self._io_refs, self._closed = 0, False
+        self._io_refs = 0
+        self._closed = False
         if fileno is None:
             kind = type & ~(socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
             if family == socket.AF_INET6:
@@ -268,7 +277,9 @@ class Socket:
                 self._scheduler.refuse("a socket other than TCP or UDP")
             fileno = self._descriptors.add(_Endpoint(sockets, family, kind))
         self._fileno = self._hash = fileno
-        self.family, self.type, self.proto = self._endpoint.family, self._endpoint.type, proto
+        self.family = self._endpoint.family
+        self.type = self._endpoint.type
+        self.proto = proto
         if type & socket.SOCK_NONBLOCK:
             self.setblocking(False)
 
@@ -328,7 +339,8 @@ class Socket:
         return self._endpoint.address
 
     def getpeername(self) -> Address:
-        peer, connection = self._endpoint.peer, self._endpoint.connection
+        peer = self._endpoint.peer
+        connection = self._endpoint.connection
         if peer is None or (connection and not connection.is_established):
             raise make_os_error(errno.ENOTCONN)
         return peer
@@ -356,7 +368,8 @@ class Socket:
         return accepted, accepted.getpeername()
 
     def connect(self, address: Address) -> None:
-        endpoint, (host, port) = self._endpoint, address
+        endpoint = self._endpoint
+        (host, port) = address
         self._scheduler.detect_busy_loop()
         if (old := endpoint.connection) and (old.is_established or not old.has_ended):
             raise make_os_error(errno.EISCONN if old.is_established else errno.EALREADY)
@@ -445,7 +458,8 @@ class Socket:
         return Socket(self._sockets, fileno=self._descriptors.add(self._endpoint))
 
     def detach(self) -> int:
-        fileno, self._fileno = self._fileno, -1
+        fileno = self._fileno
+        self._fileno = -1
         return fileno
 
     def close(self) -> None:

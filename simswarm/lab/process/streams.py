@@ -72,10 +72,12 @@ class RawFile(io.RawIOBase):
         kind = mode.strip("bt+")
         if kind not in _FLAGS:
             raise ValueError(f"invalid mode: {mode!r}")
-        self._files, self._descriptors = files, files.descriptors
+        self._files = files
+        self._descriptors = files.descriptors
         one_way_access = os.O_RDONLY if kind == "r" else os.O_WRONLY
         self._access = os.O_RDWR if "+" in mode else one_way_access
-        self.name, self.mode = file if isinstance(file, int) else os.fspath(file), mode
+        self.name = file if isinstance(file, int) else os.fspath(file)
+        self.mode = mode
         if not isinstance(file, int):
             file = (opener or files.open)(self.name, self._access | _FLAGS[kind])
         self._fileno: int = file
@@ -146,7 +148,9 @@ class MappedFile:
             raise ValueError("cannot mmap an empty file")
         if length > self.size():
             raise ValueError("mmap length is greater than file size")
-        self._length, self._position, self.closed = length or self.size(), 0, False
+        self._length = length or self.size()
+        self._position = 0
+        self.closed = False
 
     def __getattr__(self, name: str) -> Any:
         if name in ("find", "rfind", "move", "madvise", "readline", "read_byte", "write_byte"):

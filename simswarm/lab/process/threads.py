@@ -94,7 +94,8 @@ class Threads:
 
     def __init__(self, scheduler: Scheduler, on_error: Callable[[BaseException], None]) -> None:
         """Set up threading. `on_error` receives each exception that terminates a thread or task."""
-        self._scheduler, self._on_error = scheduler, on_error
+        self._scheduler = scheduler
+        self._on_error = on_error
         self._numbers = count(1)
 
     def build_replacements(self) -> Calls:

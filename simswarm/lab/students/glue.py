@@ -50,7 +50,9 @@ class RaftAdapter:
             proposed, id = self.waiting.pop(index, (0, 0))
             if proposed == term:
                 effects.append(lab.Response(id, output))
-        raft.records, raft.outbox, raft.decided = [], [], []
+        raft.records = []
+        raft.outbox = []
+        raft.decided = []
         return effects
 
     def view(self) -> lab.View:

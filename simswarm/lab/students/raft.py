@@ -22,16 +22,20 @@ class Raft:
     def __init__(
         self, me: str, others: tuple[str, ...], saved: tuple[bytes, ...], random: Random
     ) -> None:
-        self.me, self.others, self.random = me, others, random
+        self.me = me
+        self.others = others
+        self.random = random
         self.outbox: list[tuple[str, bytes, bool]] = []
         self.records: list[bytes] = []
         self.decided: list[tuple[int, int, bytes]] = []
         self.log: list[tuple[int, str]] = []
-        self.term, self.voted_for = 0, ""
+        self.term = 0
+        self.voted_for = ""
         for record in saved:
             self.replay(json.loads(record))
         self.commit = 0
-        self.role, self.leader = "follower", ""
+        self.role = "follower"
+        self.leader = ""
         self.votes: dict[str, bool] = {}
         self.next: dict[str, int] = {}
         self.match: dict[str, int] = {}
@@ -45,7 +49,8 @@ class Raft:
         if "cut" in record:
             del self.log[record["cut"] :]
         elif "now" in record:
-            self.term, self.voted_for = record["now"], record["vote"]
+            self.term = record["now"]
+            self.voted_for = record["vote"]
         else:
             self.log.append((record["term"], record["command"]))
             self.term = max(self.term, record["term"])
@@ -66,7 +71,8 @@ class Raft:
 
     def new_term(self, term: int, vote: str) -> None:
         """Set and persist the current term and vote."""
-        self.term, self.voted_for = term, vote
+        self.term = term
+        self.voted_for = vote
         self.persist({"now": term, "vote": vote})
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
@@ -104,12 +110,15 @@ class Raft:
 
     def follow(self, leader: str) -> None:
         """Become a follower of `leader`, which is an empty string if the leader is unknown."""
-        self.role, self.leader = "follower", leader
+        self.role = "follower"
+        self.leader = leader
 
     def campaign(self) -> None:
         """Start an election."""
         self.reset_election_timer()
-        self.role, self.leader, self.votes = "candidate", "", {}
+        self.role = "candidate"
+        self.leader = ""
+        self.votes = {}
         self.new_term(self.term + 1, self.me)
         last = self.log[-1][0] if self.log else 0
         for other in self.others:
@@ -135,7 +144,9 @@ class Raft:
             return
         self.votes[sender] = True
         if self.is_majority(len(self.votes)):
-            self.role, self.leader, self.heartbeat = "leader", self.me, 0
+            self.role = "leader"
+            self.leader = self.me
+            self.heartbeat = 0
             self.next = dict.fromkeys(self.others, len(self.log) + 1)
             self.match = dict.fromkeys([self.me, *self.others], 0)
             self.replicate()
@@ -229,7 +240,8 @@ class Ada(Raft):
 
     def new_term(self, term: int, vote: str) -> None:
         """Set the current term and vote in memory only."""
-        self.term, self.voted_for = term, vote
+        self.term = term
+        self.voted_for = vote
 
 
 class Ben(Raft):

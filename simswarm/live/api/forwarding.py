@@ -29,7 +29,9 @@ class ForwardedResponse(Response):
     def __init__(self, host: Host, http: Request, content: bytes | None = None) -> None:
         """Prepare to forward the request `http`; `content` is its body, if already read."""
         super().__init__()
-        self._host, self._http, self._content = host, http, content
+        self._host = host
+        self._http = http
+        self._content = content
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         responses, requests = await asyncio.open_connection(sock=self._host.open_channel("engine"))

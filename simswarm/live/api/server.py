@@ -95,7 +95,8 @@ class LiveApi:
 
     async def _handle_request(self, http: Request, headers: Headers) -> object:
         name = self._nodes[http.scope["server"][0]]
-        host, route = self._fleet.hosts[name], f"{http.method} {split_api_version(http)[1]}"
+        host = self._fleet.hosts[name]
+        route = f"{http.method} {split_api_version(http)[1]}"
         content = None
         if _WRITES_SERVICE.fullmatch(route):
             content = await read_body(http)
@@ -119,10 +120,8 @@ class LiveApi:
         self, http: Request, name: str, content: bytes, ref: str
     ) -> NodeRequest:
         version, path = split_api_version(http)
-        api, call_slots = (
-            negotiate_api_version(self._record.engine_version, version),
-            self._call_slots[name],
-        )
+        api = negotiate_api_version(self._record.engine_version, version)
+        call_slots = self._call_slots[name]
         return NodeRequest(
             http, self._state, name, path, api, content, ref, self._fleet, call_slots
         )

@@ -122,7 +122,8 @@ def _describe_missing_steps(
     differences: Counter[str] = Counter()
     for side in sides:
         missing, extra = find_unmatched_steps(recorded, side)
-        reference_label, side_label = SOURCE_LABELS[recorded[0].source], SOURCE_LABELS[side.source]
+        reference_label = SOURCE_LABELS[recorded[0].source]
+        side_label = SOURCE_LABELS[side.source]
         differences.update(
             f"'{verb}' of {subject} was {reference_label}, not {side_label}"
             for verb, subject in missing
@@ -150,7 +151,8 @@ class _Evaluator:
 
     def phase(self, number: int) -> list[Row]:
         """Compare the metrics of the phase with this number, and return the result rows."""
-        reals, samples = [], []
+        reals = []
+        samples = []
         complete_facts = [
             _extract_facts(history, own[number], None) for history, own in self._simulated
         ]
@@ -255,10 +257,8 @@ def _format_range(values: Sequence[Value | None]) -> str:
     if isinstance(known[0], str):
         return " | ".join(sorted({str(value) for value in known}))
     numbers = sorted(float(value) for value in known)
-    low, high = (
-        format_value(_compute_quantile(numbers, LOW)),
-        format_value(_compute_quantile(numbers, HIGH)),
-    )
+    low = format_value(_compute_quantile(numbers, LOW))
+    high = format_value(_compute_quantile(numbers, HIGH))
     return low if low == high else f"{low} … {high}"
 
 

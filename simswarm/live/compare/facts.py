@@ -99,7 +99,9 @@ class _HistoryWindow:
     """The part of a run's history between `start` and `end`."""
 
     def __init__(self, history: History, start: float, end: float) -> None:
-        self.history, self.start, self.end = history, start, end
+        self.history = history
+        self.start = start
+        self.end = end
         self.precision = history.precision
         self.images: dict[str, list[str]] = {}
         for task in sorted(history.tasks, key=lambda task: task.created):

@@ -45,7 +45,8 @@ def restrict_to_observed(history: History, reference: History) -> History:
 
     Services that stand for the reference's clients are left out.
     """
-    own, theirs = history.networks, reference.networks
+    own = history.networks
+    theirs = reference.networks
     if not (theirs.watched or theirs.requests or theirs.absent):
         return replace(history, networks=Networks())
     clients = history.clients - {task.service for task in reference.tasks}
@@ -66,7 +67,8 @@ def restrict_to_observed(history: History, reference: History) -> History:
 
 def describe_missing_observations(history: History, reference: History) -> Iterator[str]:
     """Describe the observations that the reference has and this run is missing."""
-    own, theirs = history.networks, reference.networks
+    own = history.networks
+    theirs = reference.networks
     for name in sorted(theirs.watched.keys() - own.watched.keys()):
         yield f"names of {name} were recorded, not simulated (it needs a network, and gossip)"
     for name in sorted(theirs.requests.keys() - own.requests.keys()):
@@ -103,7 +105,8 @@ def count_wrong_dns_records(history: History, end: float) -> Counter[Name]:
     """Count the (host, task) pairs with a stale or missing DNS record after propagation."""
     wrong: Counter[Name] = Counter()
     t = nextafter(end, 0)  # The next phase's step happens at `end`.
-    networks, earlier = history.networks, t - PROPAGATION_SECONDS
+    networks = history.networks
+    earlier = t - PROPAGATION_SECONDS
     for task in history.tasks:
         listed = networks.listed.get(task.id, {})
         crashes = [

@@ -64,7 +64,8 @@ def extract_network_observations(
             found.watched.setdefault(task.service, {}).update(knowledge.attached[task.network])
     failed: dict[str, list[float]] = {}
     for record in records:
-        t, host = record.t, record.node
+        t = record.t
+        host = record.node
         match record.kind:
             case "overlay.record":
                 had_address.add((host, record.get("service")))

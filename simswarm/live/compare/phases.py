@@ -129,16 +129,19 @@ def _longest_common_subsequence(a: Sequence[Key], b: Sequence[Key]) -> list[Key]
     """Return the longest common subsequence."""
     lengths = [[0] * (len(b) + 1)]
     for left in a:
-        above, row = lengths[-1], [0]
+        above = lengths[-1]
+        row = [0]
         for j, right in enumerate(b):
             row.append(above[j] + 1 if left == right else max(above[j + 1], row[j]))
         lengths.append(row)
     found: list[Key] = []
-    i, j = len(a), len(b)
+    i = len(a)
+    j = len(b)
     while i and j:
         if a[i - 1] == b[j - 1]:
             found.append(a[i - 1])
-            i, j = i - 1, j - 1
+            i = i - 1
+            j = j - 1
         elif lengths[i - 1][j] >= lengths[i][j - 1]:
             i -= 1
         else:

@@ -44,7 +44,8 @@ def compare_scenarios(
     Random targets are first resolved to the nodes that the saved run chose. If
     `has_measured_loss` is True, the scenario's packet loss is the one that the real runs measured.
     """
-    executed, live = load_locked(bundle.lock), bundle.result.get("live", {})
+    executed = load_locked(bundle.lock)
+    live = bundle.result.get("live", {})
     executed = expand(executed, executed.seed)
     # Locking gives both sides the same spelling, and the same fingerprints in place of secrets.
     scenario = load_locked(format_locked_scenario(expand(scenario, executed.seed)))

@@ -50,10 +50,13 @@ def parse_command_steps(
         return []
     words = words[1:] if words[:1] == ["docker"] else words
     while words[:1] == ["--host"] or words[:1] == ["-H"]:
-        host, words = words[1], words[2:]
+        host = words[1]
+        words = words[2:]
     if len(words) < 2:
         return []
-    kind, verb, rest = words[0], words[1], words[2:]
+    kind = words[0]
+    verb = words[1]
+    rest = words[2:]
     text = " ".join(words)
     match kind:
         case "service":

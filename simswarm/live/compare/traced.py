@@ -111,7 +111,8 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[ScenarioStep]:
     groups: dict[Any, list[str]] = {}
     tried: dict[str, float] = {}
     for record in records:
-        kind, t = record.kind, record.t
+        kind = record.kind
+        t = record.t
         if kind == "call":
             line = record.get("method")
             if line is None:  # `shlex.split(None)` would read standard input.
@@ -149,7 +150,10 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
             by_task.setdefault(record.get("task"), []).append(record)
     for task_records in by_task.values():
         changes = []
-        gone, first, desired, exit = None, task_records[0], "running", None
+        gone = None
+        first = task_records[0]
+        desired = "running"
+        exit = None
         for record in task_records:
             if record.kind == "task.removed":
                 gone = record.t

@@ -169,7 +169,8 @@ class History:
     def _write_objects(self, at: Instant, items: Sequence[StoredObject]) -> Commit:
         changes: list[Change] = []
         for item in items:
-            old, self._objects[item.id] = self._objects.get(item.id), item
+            old = self._objects.get(item.id)
+            self._objects[item.id] = item
             changes.append(Created(item) if old is None else Updated(item, old))
             self.index = max(self.index, item.meta.version)
         return self._build_commit(at, changes)
@@ -179,7 +180,8 @@ class History:
 
     def _build_commit(self, at: Instant | None, changes: Sequence[Change]) -> Commit:
         self._tracer.on_changes(changes, self.index)
-        records, self._records = tuple(self._records), []
+        records = tuple(self._records)
+        self._records = []
         return Commit(at, self.index, tuple(changes), records)
 
     def _update_raft_members(self, nodes: Sequence[JsonObject]) -> None:
@@ -200,7 +202,8 @@ def _get_object_version(item: JsonObject) -> int:
 
 def _to_initial_task_state(task: Task) -> Task:
     """Return a task in its initial state, in which only global tasks have a node."""
-    at, is_job = task.meta.created_at, task.job_iteration is not None
+    at = task.meta.created_at
+    is_job = task.job_iteration is not None
     return replace(
         task,
         status=TaskStatus(TaskState.NEW, at, "created"),

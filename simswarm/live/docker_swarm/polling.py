@@ -110,7 +110,8 @@ class Poller:
             Unobserved: no poll has ended for too long.
         """
         if self._polling is not None and self._polling.done():
-            polled, self._polling = self._polling, None
+            polled = self._polling
+            self._polling = None
             polled.result()
         if self._failure and now - self.observed_until > LONGEST_SILENCE:
             raise ObservationLostError(f"{self._failure} for {LONGEST_SILENCE // SECOND} s")
@@ -149,17 +150,17 @@ class Poller:
             self._next_full = 0 if is_full else self._next_full
             return
         now = time.monotonic_ns()
-        silence, self._last_end = now - (self._last_end or start), now
+        silence = now - (self._last_end or start)
+        self._last_end = now
         if silence > STALL + PERIOD:
             self._on_host_fault("the swarm wasn't observed for {}", silence / SECOND)
-        self.observed_until, self._failure = start, ""
+        self.observed_until = start
+        self._failure = ""
 
     async def _read_roles(self, node: PolledNode) -> None:
         for logged in await node.read_raft_role_changes():
-            at, before = (
-                node.convert_wall_time(parse_rfc3339(logged.time)),
-                self._roles.get(node.name),
-            )
+            at = node.convert_wall_time(parse_rfc3339(logged.time))
+            before = self._roles.get(node.name)
             if logged.role == "started":
                 self._on_started(node.name, at)
                 continue
@@ -191,11 +192,13 @@ class Poller:
             snapshot = reading.result()
         except (ApiError, OSError):
             return False
-        now, (since, logged) = time.monotonic_ns(), self._roles[leader.name]
+        now = time.monotonic_ns()
+        (since, logged) = self._roles[leader.name]
         is_behind = logged.term != self._term and snapshot.version < self._history.index
         if is_behind and now - since < CATCH_UP_PERIOD:
             return False
-        self._term, at = logged.term, max(since, self._last_commit_at)
+        self._term = logged.term
+        at = max(since, self._last_commit_at)
         for commit in self._history.follow(snapshot):
             at = (
                 now if commit.at is None else min(now, max(at, leader.convert_wall_time(commit.at)))

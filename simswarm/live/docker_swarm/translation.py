@@ -53,7 +53,8 @@ RETRY_SECONDS = 0.1
 INGRESS_SECONDS = 30.0
 """The timeout for Docker Engine to set up the ingress network on its node."""
 _LOG_HEADER = struct.Struct("!BxxxI")
-_STDERR, _STREAM_ERROR = 2, 3
+_STDERR = 2
+_STREAM_ERROR = 3
 _ROTATIONS = {
     control.Rotate.WORKER_TOKEN: "rotateWorkerToken",
     control.Rotate.MANAGER_TOKEN: "rotateManagerToken",
@@ -175,7 +176,8 @@ class Translator:
         return service_spec_to_json(spec)
 
     async def _change_swarm(self, request: Value) -> control.Result:
-        api, own = self._api, self._directory.address(self._name)
+        api = self._api
+        own = self._directory.address(self._name)
         addresses = {"ListenAddr": f"0.0.0.0:{SWARM_PORT}", "AdvertiseAddr": own}
         match request:
             case control.InitSwarm(spec):
@@ -207,7 +209,8 @@ class Translator:
 
     async def _fetch_swarm_info(self) -> control.Info:
         swarm = (await self._api.get("/info"))["Swarm"]
-        state, error = swarm["LocalNodeState"], swarm.get("Error", "")
+        state = swarm["LocalNodeState"]
+        error = swarm.get("Error", "")
         return control.Info(swarm["NodeID"], self._name, swarm["ControlAvailable"], state, error)
 
     async def _list_tasks(self, request: control.ListTasks) -> control.TaskList:
@@ -279,7 +282,8 @@ class Translator:
     async def _write_secret_or_config(
         self, request: control.CreateSecretOrConfig | control.UpdateSecretOrConfig
     ) -> control.SecretOrConfigResult:
-        path, body = f"/{request.kind}s", _encode_secret_or_config(request.spec)
+        path = f"/{request.kind}s"
+        body = _encode_secret_or_config(request.spec)
         if isinstance(request, control.CreateSecretOrConfig):
             id = (await self._api.post(f"{path}/create", body))["ID"]
         else:
@@ -293,7 +297,8 @@ class Translator:
         return control.Removed(id)
 
     async def _fetch_logs(self, request: SubscribeLogs) -> list[control.Result]:
-        selector, options = request.selector, request.options
+        selector = request.selector
+        options = request.options
         path = (
             f"/tasks/{selector.tasks[0]}" if selector.tasks else f"/services/{selector.services[0]}"
         )

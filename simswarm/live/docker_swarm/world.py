@@ -53,7 +53,8 @@ class DockerNode:
     def __init__(
         self, config: NodeConfig, fleet: Fleet, directory: Directory, on_response: OnResponse
     ) -> None:
-        self.name, self.config = config.name, config
+        self.name = config.name
+        self.config = config
         self.up = self.paused = False
         self.boot_number = 0
         self.last_end: Instant = 0
@@ -63,7 +64,8 @@ class DockerNode:
         self.started: Future[str] | None = None
         """Completes when this boot's engine responds; return None if another supervisor started it.
         """
-        self._fleet, self._host = fleet, fleet.hosts[self.name]
+        self._fleet = fleet
+        self._host = fleet.hosts[self.name]
         self.api = EngineAPI(partial(self._host.open_channel, "engine"))
         self._translator = Translator(self.api, self.name, directory, config.cluster)
         self._on_response = on_response
@@ -72,14 +74,16 @@ class DockerNode:
 
     def start(self) -> None:
         """Switch the host on if it is off, and start dockerd."""
-        self.up, self.is_starting = True, self.boot_number > 0
+        self.up = True
+        self.is_starting = self.boot_number > 0
         self.boot_number += 1
         self.started = self._host.ask(commands.StartEngine(), str)
 
     def on_ended(self) -> None:
         """Update the node's state after its dockerd has exited."""
         self.up = self.paused = self.is_starting = False
-        self.started, self.last_end = None, time.monotonic_ns()
+        self.started = None
+        self.last_end = time.monotonic_ns()
         for id in list(self._calls):
             self.cancel_call(id)
 
@@ -115,10 +119,8 @@ class DockerNode:
 
     async def rejoin(self) -> None:
         """Rejoin the swarm as a new node, as an operator would do after a disk loss."""
-        boot, join = (
-            self.boot_number,
-            control.JoinSwarm(self.config.managers, self.config.join_token),
-        )
+        boot = self.boot_number
+        join = control.JoinSwarm(self.config.managers, self.config.join_token)
         while self.up and self.boot_number == boot:
             match await self._execute_request(control.GetInfo()):
                 case [control.Info(bound=True)]:
@@ -209,7 +211,8 @@ class DockerWorld(RealTimeWorld):
             lambda host: commands.ListPrograms(), list[commands.Program]
         )
         for name, node in self.hosts.items():
-            node.boot_number, node.up = 1, "engine" in programs[name]
+            node.boot_number = 1
+            node.up = "engine" in programs[name]
 
     def boot(self, name: str) -> bool:
         """Start a node's dockerd; return False if it is up already."""

@@ -113,10 +113,13 @@ def is_running(task: Task) -> bool:
 
 def _measure_times_to_last_state(tasks: Sequence[Task]) -> dict[str, Duration]:
     """Return, by task id, the time from each task's earliest possible start to its last state."""
-    times, latest = {}, dict[tuple[int, str], Task]()
+    times = {}
+    latest = dict[tuple[int, str], Task]()
     for task in sorted(tasks, key=lambda task: task.meta.created_at):
         slot = task.slot, "" if task.slot else task.node_id
-        began, end, before = task.meta.created_at, task.status.timestamp, latest.get(slot)
+        began = task.meta.created_at
+        end = task.status.timestamp
+        before = latest.get(slot)
         if before is not None:
             has_stopped = before.status.state > TaskState.RUNNING and before.status.timestamp < end
             was_moved = has_stopped and before.status.state is TaskState.SHUTDOWN
@@ -125,7 +128,8 @@ def _measure_times_to_last_state(tasks: Sequence[Task]) -> dict[str, Duration]:
                 began += restart_delay(before)
             if has_stopped:
                 began = max(began, before.status.timestamp)
-        times[task.id], latest[slot] = max(0, end - began), task
+        times[task.id] = max(0, end - began)
+        latest[slot] = task
     return times
 
 
@@ -169,17 +173,20 @@ def _measure_termination(
 
 def _measure_startup(spec: ServiceSpec, times: Sequence[Duration], rules: Rules) -> Measurement:
     """Split a service's typical startup time into container start time and health check time."""
-    total, health = max(0, median_low(times) - CREATE_TIME), spec.task.container.health
+    total = max(0, median_low(times) - CREATE_TIME)
+    health = spec.task.container.health
     comment = f"measured: {_format_time_range(times)} to run, including any image pull"
     if health is None or health.is_off:
         return Measurement({"start": _format_rounded_duration(total)}, comment)
     # Find the last probe within that time; the program got ready between it and the one before.
-    before, passed = 0, predict_first_health_result(health, 0, rules)[0]
+    before = 0
+    passed = predict_first_health_result(health, 0, rules)[0]
     while True:
         later, is_healthy = predict_first_health_result(health, passed + 1, rules)
         if not is_healthy or later > total - _START / 5:
             break
-        before, passed = passed, later
+        before = passed
+        passed = later
     keys = {
         "start": _format_rounded_duration(max(0, total - passed)),
         "listen": _format_rounded_duration((before + passed) // 2),

@@ -34,14 +34,17 @@ def read_swarm(context: str | None) -> Snapshot:
     """
     with closing(connect(get_docker_environment(context))) as client:
         try:
-            swarm, nodes, services = client.inspect_swarm(), client.nodes(), client.services()
+            swarm = client.inspect_swarm()
+            nodes = client.nodes()
+            services = client.services()
             networks = {network["Id"]: network for network in client.networks()}
             for service in services:
                 for reference in _get_network_attachments(service["Spec"]):
                     if reference["Target"] not in networks:  # host and bridge have ids in a swarm
                         networks |= _fetch_predefined_networks(client)
             lists = list(networks.values()), client.secrets(), client.configs()
-            tasks, now = client.tasks(), client.info()["SystemTime"]
+            tasks = client.tasks()
+            now = client.info()["SystemTime"]
         except OSError as error:
             reason = getattr(error, "explanation", None) or error
             raise Unavailable(f"the swarm can't be read: {reason}") from None

@@ -79,7 +79,8 @@ class StackFile:
         with_configs: bool,
     ) -> None:
         """Convert a snapshot; `constraint` rewrites a placement constraint for the copy."""
-        self._constraint, self._with_env = constraint, with_env
+        self._constraint = constraint
+        self._with_env = with_env
         self.notes: list[str] = []
         self.networks = {
             item["Id"]: item
@@ -163,7 +164,8 @@ class StackFile:
         return replace(spec, task=task)
 
     def _sanitize_container_spec(self, container: ContainerSpec) -> ContainerSpec:
-        options, credentials = container.options, container.options.credential_spec
+        options = container.options
+        credentials = container.options.credential_spec
         if credentials is not None and credentials.config_name:
             credentials = replace(credentials, location=credentials.config_name)
         return replace(
@@ -206,7 +208,8 @@ class StackFile:
 
     def _convert_service(self, spec: JsonObject) -> JsonObject:
         task = spec["TaskTemplate"]
-        container, logging = task["ContainerSpec"], task.get("LogDriver", {})
+        container = task["ContainerSpec"]
+        logging = task.get("LogDriver", {})
         variables = (entry.partition("=") for entry in container.get("Env", ()))
         hosts = (entry.partition(" ") for entry in container.get("Hosts", ()))
         credentials = container.get("Privileges", {}).get("CredentialSpec", {})
@@ -282,8 +285,10 @@ def _convert_labels_and_templating(spec: JsonObject) -> JsonObject:
 
 
 def _build_deploy_section(spec: JsonObject) -> JsonObject:
-    task, ((mode, counts),) = spec["TaskTemplate"], spec["Mode"].items()
-    placement, resources = task.get("Placement") or {}, task.get("Resources") or {}
+    task = spec["TaskTemplate"]
+    ((mode, counts),) = spec["Mode"].items()
+    placement = task.get("Placement") or {}
+    resources = task.get("Resources") or {}
     replicas = counts.get("Replicas", counts.get("TotalCompletions"))
     reserved = resources.get("Reservations") or {}
     generic = [
@@ -333,7 +338,8 @@ def _copy_api_fields(item: JsonObject | None, keys: str) -> JsonObject:
 
 def convert_resources(resources: JsonObject) -> JsonObject:
     """Convert CPU and memory resources to the format of stack files and scenarios."""
-    cpus, memory = resources.get("NanoCPUs"), resources.get("MemoryBytes")
+    cpus = resources.get("NanoCPUs")
+    memory = resources.get("MemoryBytes")
     units = (("g", 2**30), ("m", 2**20), ("k", 2**10), ("b", 1))
     keys: JsonObject = {}
     if cpus:

@@ -36,7 +36,8 @@ from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import ServiceSpec, get_desired_task_count
 from simswarm.swarm.model.versions import OLDEST, get_version_rules, version
 
-SCENARIO_FILE, STACK_FILE = "scenario.yaml", "stack.yml"
+SCENARIO_FILE = "scenario.yaml"
+STACK_FILE = "stack.yml"
 _SERVICES_HEAD = """\
   # tasks: the nodes of the tasks that run, by slot. The other keys are those of `images`.
   # Omitted times, such as the pull and stop times, are assumptions. A failure lasts until the
@@ -125,7 +126,8 @@ class SwarmCopy:
     # ── the cluster ──────────────────────────────────────────────────────────────────────────
 
     def _build_scenario(self, beginning: JsonObject, existing: JsonObject) -> JsonObject:
-        swarm, spec = self._snapshot.swarm, self._snapshot.swarm["Spec"]
+        swarm = self._snapshot.swarm
+        spec = self._snapshot.swarm["Spec"]
         managers = sum(name.startswith("m") for name in self._nodes)
         heartbeat = spec["Dispatcher"].get("HeartbeatPeriod")
         history = spec["Orchestration"].get("TaskHistoryRetentionLimit", 0)
@@ -182,7 +184,8 @@ class SwarmCopy:
 
     def _build_node_settings(self, name: str, node: JsonObject) -> JsonObject:
         description = node.get("Description", {})
-        resources, platform = description.get("Resources", {}), description.get("Platform", {})
+        resources = description.get("Resources", {})
+        platform = description.get("Platform", {})
         labels = dict(node["Spec"].get("Labels") or {})
         for subnet in sorted(self._subnets):
             with suppress(ValueError):  # a node may have no address
@@ -194,7 +197,8 @@ class SwarmCopy:
                 generic.setdefault(named["Kind"], []).append(named["Value"])
             elif counted := item.get("DiscreteResourceSpec"):
                 generic[counted["Kind"]] = counted.get("Value", 0)
-        system, machine = platform.get("OS"), platform.get("Architecture")
+        system = platform.get("OS")
+        machine = platform.get("Architecture")
         return omit_empty(
             hostname=self._hostnames[name] != name and self._hostnames[name],
             availability=node["Spec"]["Availability"] != "active" and node["Spec"]["Availability"],
@@ -207,7 +211,8 @@ class SwarmCopy:
 
     def _assign_unique_hostnames(self) -> dict[str, str]:
         """Assign each copied node a unique hostname, and return the hostnames."""
-        found, taken = {}, set(self._nodes)
+        found = {}
+        taken = set(self._nodes)
         # A machine that has joined again has an old node with the same name, which is down.
         for name, node in sorted(self._nodes.items(), key=lambda item: _is_down(item[1])):
             real = _get_hostname(node)
@@ -251,7 +256,8 @@ class SwarmCopy:
         return sum(map(is_running, tasks)) >= wanted
 
     def _measure_services(self) -> Iterator[tuple[str, Measurement]]:
-        now, rules = parse_rfc3339(self._snapshot.now), get_version_rules(self._engine)
+        now = parse_rfc3339(self._snapshot.now)
+        rules = get_version_rules(self._engine)
         specs = [read_service_spec(service["Spec"]) for service in self._snapshot.services]
         masker = SecretMasker((), specs, map(_get_hostname, self._snapshot.nodes))
         node_updates = {

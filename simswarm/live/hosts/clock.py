@@ -38,7 +38,8 @@ class MachineClock:
         low, high = reading.mono - received, reading.mono - sent
         if self._bounds is not None:
             drift = abs(received - self._bounds.at) // DRIFT_DIVISOR
-            known_low, known_high = self._bounds.low - drift, self._bounds.high + drift
+            known_low = self._bounds.low - drift
+            known_high = self._bounds.high + drift
             if known_low <= high and low <= known_high:  # Otherwise a machine was suspended.
                 low, high = max(low, known_low), min(high, known_high)
         self._bounds = _ClockOffsetBounds(low, high, received)

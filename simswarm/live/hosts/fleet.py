@@ -70,7 +70,8 @@ class Fleet:
         }
         found = {record: machine.find_hosts(label) for record, machine in machines.items()}
         for name in self.plan.names:
-            record, number = self.plan.get_machine_of_host(name), self.plan.number(name)
+            record = self.plan.get_machine_of_host(name)
+            number = self.plan.number(name)
             if name not in found[record]:
                 raise Unavailable(f"the host container of {name} has exited")
             entry = found[record][name]
@@ -106,7 +107,8 @@ class Fleet:
         return versions[self.plan.names[0]]
 
     def _build_probe_command(self, host: Host) -> commands.StartProbes:
-        paths, peers = self.plan.list_probed_paths(), self._list_peers(host)
+        paths = self.plan.list_probed_paths()
+        peers = self._list_peers(host)
         targets = (peers[self.plan.number(to) - 1] for source, to in paths if source == host.name)
         return commands.StartProbes(host.number, tuple(targets))
 

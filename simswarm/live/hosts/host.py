@@ -57,7 +57,10 @@ class Host:
         Raises:
             Unavailable: the engine refuses it.
         """
-        self.name, self.number, self.machine, self.container = name, number, machine, container
+        self.name = name
+        self.number = number
+        self.machine = machine
+        self.container = container
         self.address = lan_address(number)
         self.news: deque[commands.Observation | commands.Exited] = deque()
         """Unsolicited messages from the guest agent; the consumer removes them from the queue."""

@@ -159,10 +159,13 @@ def _build_image(
         forcerm=True,
         decode=True,
     )
-    output, error, current = "", "", ""
+    output = ""
+    error = ""
+    current = ""
     for step in steps:  # To the end, which closes the connection.
         text = step.get("stream", "")
-        output, error = output + text, step.get("error", error)
+        output = output + text
+        error = step.get("error", error)
         if text.startswith("Step "):
             current = text
         elif "Running in" in text and (slow := _SLOW_STEP.search(current)):

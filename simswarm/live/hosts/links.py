@@ -57,7 +57,8 @@ class Links:
         for source in self.plan.names:
             if source == target:
                 continue
-            number, link = self.plan.number(source), self._get_link_profile(source, target)
+            number = self.plan.number(source)
+            link = self._get_link_profile(source, target)
             own = self._own_latency.get(self._get_machine_pair(source, target), 0)
             is_slower = sampler(link.latency).at(U32 // 2) - own >= SHORTEST_DELAY
             standing = LinkFault(
@@ -77,7 +78,8 @@ class Links:
                     yield IncomingFault(number, kind, fault)
 
     def _get_link_profile(self, source: str, target: str) -> LinkProfile:
-        source_zone, target_zone = self.zones.get(source), self.zones.get(target)
+        source_zone = self.zones.get(source)
+        target_zone = self.zones.get(target)
         if (
             self.profile.between_zones is not None
             and source_zone

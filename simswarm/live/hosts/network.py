@@ -22,8 +22,9 @@ if TYPE_CHECKING:
 
 PERIOD: Duration = 250 * MILLISECOND
 """The interval between two requests to a host."""
-WINDOW_PROBES, GAP_PROBES = 100, 10
-"""A gap is the loss of 10 among 100 probes: half a second of them, or a tenth of five seconds."""
+# A gap is the loss of 10 among 100 probes: half a second of them, or a tenth of five seconds.
+WINDOW_PROBES = 100
+GAP_PROBES = 10
 
 
 class Gap(NamedTuple):
@@ -59,7 +60,10 @@ class NetworkWatch:
         on_pause: Callable[[MachineRecord, Duration], None],
     ) -> None:
         """Call `on_gap` repeatedly while packets are lost, and `on_pause` after each pause."""
-        self._plan, self._hosts, self._on_gap, self._on_pause = plan, hosts, on_gap, on_pause
+        self._plan = plan
+        self._hosts = hosts
+        self._on_gap = on_gap
+        self._on_pause = on_pause
         self._requests: dict[str, _Request] = {}
         self._sent: dict[str, tuple[Instant, int]] = {}
         self._samples = {path: deque[_Sample]() for path in plan.list_probed_paths()}

@@ -34,7 +34,8 @@ class UnusableImage(Unavailable):
 
     def __init__(self, problem: str, hint: str) -> None:
         super().__init__(f"{problem}: {hint}")
-        self.problem, self.hint = problem, hint
+        self.problem = problem
+        self.hint = hint
 
 
 class MachineRecord(Value, frozen=True, array_like=False):
@@ -116,7 +117,8 @@ class HostPlan(Value, frozen=True, array_like=False):
 
     def format_connectivity_error(self, source: str, target: str, *, passes_small: bool) -> str:
         """Return the error message for two hosts that can't exchange full-size packets."""
-        first, second = self.get_machine_of_host(source), self.get_machine_of_host(target)
+        first = self.get_machine_of_host(source)
+        second = self.get_machine_of_host(target)
         if passes_small:
             return (
                 f"only small packets get from {source} on {first.name} to {target} on "

@@ -125,7 +125,8 @@ def find_system_problems(
             f"would get {hosts} hosts, but the maximum per machine is {MAX_HOSTS}", fewer
         )
     elif hosts * HOST_MEMORY > info["MemTotal"]:
-        has, needs = info["MemTotal"] // MEBIBYTE, hosts * HOST_MEMORY // MEBIBYTE
+        has = info["MemTotal"] // MEBIBYTE
+        needs = hosts * HOST_MEMORY // MEBIBYTE
         yield MachineProblem(f"has {has} MiB of memory, and {hosts} hosts need {needs} MiB", fewer)
     for key, what in (("MemoryLimit", "memory"), ("CpuCfsQuota", "CPU"), ("PidsLimit", "pids")):
         if not info.get(key):

@@ -78,7 +78,8 @@ class TaskImages:
         self, source: SourceImage, name: str, say: Callable[[str], None], *, skips_down_hosts: bool
     ) -> RealImage:
         tag = source.id.rpartition(":")[2]
-        copy, hosts = f"{REPOSITORY}:{tag}", set(self._fleet.hosts.values())
+        copy = f"{REPOSITORY}:{tag}"
+        hosts = set(self._fleet.hosts.values())
         self._copied[copy] = source
         if skips_down_hosts:
             self._skipped[copy] = {host for host in hosts if not _is_engine_up(host)}

@@ -33,7 +33,8 @@ class ContainerRecords:
             return (
                 [entry] if "containers" in fields else [entry, *self._end_containers(node, entry)]
             )
-        task, running = fields.get("task"), self._running.setdefault(node, {})
+        task = fields.get("task")
+        running = self._running.setdefault(node, {})
         if entry.kind == "engine.listen" and task not in self._started:
             self._buffered.setdefault(task, []).append(entry)
             return []

@@ -52,7 +52,8 @@ class LocalNode(LiveNode):
         remove_file(self._state.path / self.process_config.socket)
         self._state.note(starting=self.name, boot=self.boot_number)
         with open_for_append(self._state.node(self.name) / "log") as log:
-            label, folder = self.process_config.swarm, self._state.path
+            label = self.process_config.swarm
+            folder = self._state.path
             self._child = start_process(
                 NODE_MODULE, [str(config_file)], label, folder=folder, log=log.fileno()
             )

@@ -116,7 +116,8 @@ class LiveNode(ABC):
 
     def use(self, config: ProcessConfig) -> None:
         """Set the configuration that the node will use from its next boot on."""
-        self.process_config, self.config = config, config.node
+        self.process_config = config
+        self.config = config.node
 
     # ── the process ──────────────────────────────────────────────────────────────────────────
 
@@ -132,7 +133,9 @@ class LiveNode(ABC):
 
     def attach(self, loop: asyncio.AbstractEventLoop, pid: int) -> None:
         """Connect to a process that is running."""
-        self.pid, self.up, self.should_run = pid, True, True
+        self.pid = pid
+        self.up = True
+        self.should_run = True
         self._link = loop.create_task(self._read_reports())
 
     def kill(self, lose: str, containers: str) -> None:
@@ -187,7 +190,9 @@ class LiveNode(ABC):
 
     def _on_exit(self) -> None:
         self.up = self.paused = self.booted = False
-        self.stalled, self._running_since, self._halt_report = 0, 0, None
+        self.stalled = 0
+        self._running_since = 0
+        self._halt_report = None
         self.endpoint = None
         self._disconnect()
 
@@ -273,7 +278,9 @@ class LiveNode(ABC):
                 report = decode_report(text)
                 match report:
                     case Listening(endpoint=endpoint, pid=pid, booted=booted):
-                        self.endpoint, self.pid, self.booted = endpoint, pid, booted
+                        self.endpoint = endpoint
+                        self.pid = pid
+                        self.booted = booted
                         self._running_since = time.monotonic_ns()
                         self._writer = writer
                         for command in self._waiting:

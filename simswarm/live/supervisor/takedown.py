@@ -80,7 +80,8 @@ def terminate_swarm(label: str, hosts: HostPlan | None, *, gently: bool = True) 
         return TakedownResult(
             max(0, processes - len(left)), 0, f"these processes didn't exit: {pids}"
         )
-    removed, warnings = 0, []
+    removed = 0
+    warnings = []
     # All machines at once, so that the timeouts of silent ones don't add up.
     removals = [
         call_in_background(partial(_remove_hosts, label, machine, gently=gently))

@@ -278,7 +278,8 @@ class LiveWorld(RealTimeWorld):
         """Boot the pending nodes once all are listening, and broadcast the new endpoints."""
         if not self._starting or not all(self.hosts[name].listening for name in self._starting):
             return
-        started, self._starting = self._starting, {}
+        started = self._starting
+        self._starting = {}
         self._start_nodes(started)
 
     def _complete_node_boot(self, boot: tuple[LiveNode, int]) -> None:

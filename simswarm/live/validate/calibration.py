@@ -200,9 +200,11 @@ def _calibrate_health(image: _MeasuredImage) -> Iterator[Change]:
     midpoint is used.
     """
     listens = {span.task: span.seconds for span in image.of("listen")}
-    values, is_explained = [], True
+    values = []
+    is_explained = True
     for span in image.of("healthy"):
-        interval, listen = image.get_swarm_overhead(span), listens.get(span.task)
+        interval = image.get_swarm_overhead(span)
+        listen = listens.get(span.task)
         if interval is None:
             continue
         if listen is not None and 0 <= span.seconds - listen <= 1.5 * interval:
@@ -226,7 +228,8 @@ def _calibrate_health(image: _MeasuredImage) -> Iterator[Change]:
 
 
 def _calibrate_sigterm(image: _MeasuredImage) -> Iterator[Change]:
-    stops, before = image.of("stop"), image.behaviour.sigterm or "drop"
+    stops = image.of("stop")
+    before = image.behaviour.sigterm or "drop"
     killed = sum(span.was_killed for span in stops)
     if stops and killed == len(stops) and before != "ignore":
         yield Change(image.path("sigterm"), before, "ignore", killed, "each stop needed SIGKILL")
@@ -278,7 +281,9 @@ def measure_loss(runs: Sequence[RealRun]) -> int:
 def _fit_distribution(seconds: Sequence[float], unit: Duration = MILLISECOND) -> Any:
     """Fit a distribution in scenario syntax: a range for few samples, otherwise p50 and p99."""
     values = sorted(_round_to_unit(value, unit) for value in seconds)
-    low, middle, high = values[0], values[len(values) // 2], values[-1]
+    low = values[0]
+    middle = values[len(values) // 2]
+    high = values[-1]
     p99 = values[99 * len(values) // 100]
     found: Distribution = Fixed(low) if low == high else Uniform(low, high)
     if len(values) >= MIN_SAMPLES and unit < middle < p99:

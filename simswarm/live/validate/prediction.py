@@ -285,7 +285,9 @@ def _compare_real_runs_to_simulation(
         )
         return Cell(outcomes, None, why or "nothing was simulated")
     hits: list[ExpectationOutcome] = []
-    misses, doubts, is_doubtful = [], [], False
+    misses = []
+    doubts = []
+    is_doubtful = False
     for run, outcome in runs:
         fault = run.find_fault_before(outcome.at if outcome.verdict == "pass" else None)
         if outcome.verdict == "undecided":
@@ -372,7 +374,8 @@ def _describe_unlikely_verdicts(
     real: Sequence[ExpectationOutcome], simulated: Sequence[ExpectationOutcome]
 ) -> list[str]:
     """Describe the verdicts that are much more frequent in real runs than in simulation."""
-    found, runs = [], len(real)
+    found = []
+    runs = len(real)
     for verdict, count in Counter(outcome.verdict for outcome in real).items():
         seeds = sum(outcome.verdict == verdict for outcome in simulated)
         share = seeds / len(simulated)

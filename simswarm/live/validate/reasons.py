@@ -93,7 +93,8 @@ def _describe_docker_only_misses(
 ) -> Iterator[str]:
     """Advise on the expectations that were predicted for simswarm's nodes, but not for Docker."""
     docker_runs = [run for run in runs if run.column == "docker"]
-    explained, unexplained = [], []
+    explained = []
+    unexplained = []
     for prediction in missed:
         if "live" not in prediction.real or prediction.real["live"].predicted is not True:
             continue
@@ -120,7 +121,8 @@ def _may_calibration_fix(
     prediction: Prediction, samples: Sequence[Sample], docker_runs: Sequence[RealRun]
 ) -> bool:
     """Return True if the times that calibration would change add up to Docker's miss."""
-    cell, simulated = prediction.real["docker"], prediction.simulated.values
+    cell = prediction.real["docker"]
+    simulated = prediction.simulated.values
     real = [*cell.values, *cell.lower_bounds]
     if prediction.measure.unit != "s" or not simulated or not real:
         return False
@@ -314,7 +316,8 @@ def _describe_borderline_limits(missed: Sequence[Prediction]) -> Iterator[str]:
 
 def _is_split_by_limit(prediction: Prediction) -> bool:
     """Return True if one limit on the measured value can explain all passes and failures."""
-    passed, failed = [], []
+    passed = []
+    failed = []
     for cell in (prediction.simulated, *prediction.real.values()):
         for outcome in cell.outcomes:
             if outcome.value is not None and outcome.verdict == "pass":

@@ -196,10 +196,8 @@ def _parse_outcome(expectation: JsonObject) -> ExpectationOutcome:
         if is_partial or expectation["verdict"] == "undecided"
         else _to_optional_float(expectation["measured"])
     )
-    at, waited = (
-        _to_optional_float(expectation["at"]),
-        _to_optional_float(expectation.get("waited")),
-    )
+    at = _to_optional_float(expectation["at"])
+    waited = _to_optional_float(expectation.get("waited"))
     if waited is not None and expectation["verdict"] == "fail":
         value = None  # a downtime that hasn't ended
     return ExpectationOutcome(

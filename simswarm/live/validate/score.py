@@ -45,7 +45,8 @@ def compute_scores(
 
 def _score_expectations(predictions: Sequence[Prediction]) -> Iterator[tuple[bool, float]]:
     for prediction in predictions:
-        values, middle = prediction.simulated.values, _compute_known_median(prediction.simulated)
+        values = prediction.simulated.values
+        middle = _compute_known_median(prediction.simulated)
         if prediction.measure.unit == "s" and middle is not None:
             yield from (
                 (min(values) <= real <= max(values), abs(real - middle))

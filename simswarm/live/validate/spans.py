@@ -117,7 +117,8 @@ def _has_exited_by_itself(first: Mapping[str, TraceRecord], events: list[float])
     if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
         return False
     stops = [first[moment].t for moment in ("told to stop", "unhealthy") if moment in first]
-    since, until = first["start"].t, first["die"].t
+    since = first["start"].t
+    until = first["die"].t
     return all(t > until for t in stops) and not any(since <= t <= until for t in events)
 
 
@@ -129,7 +130,8 @@ def _measure_task_durations(
         first.setdefault(moment, record)
     if "create" not in first or "assigned" not in first:
         return
-    task, node = first["assigned"], first["create"].node
+    task = first["assigned"]
+    node = first["create"].node
     allowed = first.get("running", first["create"])
     start_begins = "running" if allowed.t > first["create"].t else "create"
     limits: tuple[tuple[Quantity, str, str], ...] = (
@@ -144,7 +146,8 @@ def _measure_task_durations(
     for quantity, begins, ends in limits:
         if begins not in first or ends not in first:
             continue
-        since, until = first[begins].t, first[ends].t
+        since = first[begins].t
+        until = first[ends].t
         starts_at_manager = first[begins].kind == "task.state"
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):

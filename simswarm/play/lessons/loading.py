@@ -77,7 +77,8 @@ def _find_unknown_nodes(lesson: Lesson, document: Document) -> Iterator[Problem]
     for index, step in enumerate(lesson.steps):
         for keys, node in ((("node",), step.node), (("done_when", "node"), step.done_when.node)):
             if node is not None and node not in lesson.nodes:
-                message, hint = f"there is no node '{node}'", f"nodes: {', '.join(lesson.nodes)}"
+                message = f"there is no node '{node}'"
+                hint = f"nodes: {', '.join(lesson.nodes)}"
                 yield document.problem("E132", message, ("steps", index, *keys), hint)
 
 

@@ -144,7 +144,8 @@ def _matches_output(output: str, pattern: str) -> bool:
 
 def _find_nodes(command: FinishedCommand, pattern: str) -> set[str]:
     """Return the nodes on which the part of a command line that matches a pattern has run."""
-    program_nodes, ssh_nodes = set[str](), set[str]()
+    program_nodes = set[str]()
+    ssh_nodes = set[str]()
     for call in command.calls:
         is_ssh = call.name == ssh.PLAN_PROGRAM
         text = " ".join(["ssh" if is_ssh else call.name, *call.arguments])

@@ -74,7 +74,8 @@ async def wait_for_services(
             script has waited for `WAIT_LIMIT`.
     """
     playground = invocation.playground
-    started, deadline = playground.session.now, invocation.compute_deadline(WAIT_LIMIT)
+    started = playground.session.now
+    deadline = invocation.compute_deadline(WAIT_LIMIT)
     view = playground.session.runner.state
     is_quiet = selection.parsed.is_set("quiet")
     waiting = [_Progress(view, id) for id in service_ids]
@@ -106,7 +107,8 @@ class _Progress:
     """The progress of one service towards its desired state."""
 
     def __init__(self, view: ClusterView, service_id: str) -> None:
-        self._view, self.service_id = view, service_id
+        self._view = view
+        self.service_id = service_id
         self._has_reported_rollback = False
         self._stable_tasks: Collection[str] | None = None
         self._stable_since: Instant = 0
@@ -143,7 +145,8 @@ class _Progress:
             return False
         running = {task.id for task in self._list_tasks() if task.status.state == TaskState.RUNNING}
         if running != self._stable_tasks:
-            self._stable_tasks, self._stable_since = running, now
+            self._stable_tasks = running
+            self._stable_since = now
         # The updater has already monitored the tasks of a completed update.
         is_monitored = service.update is not None and service.update.state == UpdateState.COMPLETED
         return is_monitored or now - self._stable_since >= STABLE_TIME

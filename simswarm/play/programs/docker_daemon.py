@@ -28,7 +28,8 @@ def resolve_docker_host(invocation: Invocation, host: str) -> str:
 
 async def require_daemon(invocation: Invocation) -> None:
     """Raise `CommandError` if the node is down, or is still paused after `CONNECT_TIMEOUT`."""
-    playground, node = invocation.playground, invocation.node
+    playground = invocation.playground
+    node = invocation.node
     truth = playground.session.runner.state.truth
     deadline = playground.session.now + CONNECT_TIMEOUT
     while playground.engines.node(node) is None:

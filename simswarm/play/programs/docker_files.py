@@ -14,7 +14,8 @@ class CommandFiles(NamedFiles):
 
     def __init__(self, files: MemoryFiles, directory: str) -> None:
         super().__init__(Path(directory))
-        self._files, self._directory = files, directory
+        self._files = files
+        self._directory = directory
         self.secrets: list[bytes] = []
         """The contents of the files that were read as secrets."""
         self.has_read_variables = False

@@ -6,7 +6,8 @@ from simswarm.docker.errors import FROM_DAEMON
 from simswarm.docker.flags import FlagError, UsageError
 from simswarm.play.program import FAILURE, NOT_FOUND
 
-DOCKER_FAILURE, NOT_EXECUTABLE = 125, 126
+DOCKER_FAILURE = 125
+NOT_EXECUTABLE = 126
 
 
 def get_usage_status(error: UsageError) -> int:

@@ -26,7 +26,8 @@ def require_listening_manager(invocation: Invocation, command: JoinCommand) -> N
 
 
 def _is_port_closed(playground: Playground, source: str, target: str) -> bool:
-    view, node = playground.session.runner.state, playground.engines.node(target)
+    view = playground.session.runner.state
+    node = playground.engines.node(target)
     if node is None or node.manager is not None or not view.can_communicate(source, target):
         return False
     # A node that has just been promoted or restarted is about to listen.

@@ -146,9 +146,12 @@ def _set_speed(invocation: Invocation, text: str) -> None:
 
 async def _step(invocation: Invocation) -> None:
     """Pause the clock, and run until something other than a heartbeat happens."""
-    session, raft = invocation.playground.session, invocation.playground.raft
+    session = invocation.playground.session
+    raft = invocation.playground.raft
     session.set_speed(MANUAL)
-    world, earlier, end = session.world, raft.last_event, session.now + _STEP_LIMIT
+    world = session.world
+    earlier = raft.last_event
+    end = session.now + _STEP_LIMIT
     while session.now < end:
         first_record = len(world.trace)
         due = int(min(world.env.next_due() - world.origin, end))
@@ -195,7 +198,8 @@ def _parse_time(text: str) -> Duration:
 
 
 async def _rewind(invocation: Invocation, to: Instant) -> None:
-    now, earliest = invocation.playground.session.now, invocation.playground.earliest_rewind
+    now = invocation.playground.session.now
+    earliest = invocation.playground.earliest_rewind
     if earliest > 0 and not earliest <= to <= now:
         raise CommandError(
             f"sim: can't rewind that far: the lesson's setup ended at {_format_time(earliest)}, "
@@ -213,7 +217,8 @@ async def _rewind(invocation: Invocation, to: Instant) -> None:
 
 def _describe_cut_links(invocation: Invocation) -> list[str]:
     """Return a line for each group of nodes that can't reach some other nodes."""
-    nodes, view = invocation.playground.nodes, invocation.playground.session.runner.state
+    nodes = invocation.playground.nodes
+    view = invocation.playground.session.runner.state
     groups: dict[tuple[str, ...], list[str]] = {}
     for node in nodes:
         others = (other for other in nodes if other != node)
@@ -248,7 +253,8 @@ async def _save(invocation: Invocation, name: str) -> None:
             f"sim: expected a plain file name without '/', such as session.yaml, found '{name}'"
         )
     session = invocation.playground.session
-    recording, digest = session.recording(), session.world.digest
+    recording = session.recording()
+    digest = session.world.digest
     invocation.front_end.save_file(name, recording)
     await invocation.print(f"saved {name} {digest}")
     source = session.runner.scenario.cluster.strategy.source

@@ -152,7 +152,8 @@ async def _load_action(
 ) -> actions.Docker:
     """Combine a command line with the input, files and variables that the command reads."""
     playground = invocation.playground
-    files, stdin = CommandFiles(playground.files, invocation.directory), b""
+    files = CommandFiles(playground.files, invocation.directory)
+    stdin = b""
     match command:
         case DeployCommand(files=names) | ConfigCommand(files=names):
             _require_files(invocation, [name for name in names if name != STDIN])
@@ -160,7 +161,8 @@ async def _load_action(
         case CreateSecretOrConfigCommand(kind=kind, file=file) if file == STDIN:
             stdin = await invocation.read_input()
             files.secrets += [stdin] if kind == "secret" else []
-    scenario, variables = playground.session.runner.scenario, invocation.environment
+    scenario = playground.session.runner.scenario
+    variables = invocation.environment
     for name, value in variables.items():  # The shell may have expanded them in the line.
         playground.session.mask.add_variable(name, value)
     try:

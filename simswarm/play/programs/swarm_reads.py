@@ -130,7 +130,8 @@ class _Dialogue:
 
     def _follow_events(self, period: FollowEvents) -> _Poll:
         """Queue the past events of a period, and return the function that polls for later ones."""
-        node, session = self._control.node, self._playground.session
+        node = self._control.node
+        session = self._playground.session
         commits = node.events.commits
 
         def build_batch(events: Sequence[SwarmEvent]) -> EventBatch:

@@ -40,7 +40,8 @@ async def date(invocation: Invocation) -> int:
     """Run the shell's `date` on the node's simulated wall clock."""
     playground = invocation.playground
     now = playground.engines.hosts[invocation.node].wall(playground.session.world.t)
-    description, others = "now", []
+    description = "now"
+    others = []
     words = iter(invocation.arguments)
     for word in words:
         if option := re.fullmatch(r"(?:-([uR]*)d|--date=?)(.*)", word):
@@ -127,7 +128,8 @@ async def _control_daemon(invocation: Invocation, verb: str) -> int:
 async def _switch_daemon(invocation: Invocation, body: dict[str, object], *, is_up: bool) -> None:
     """Inject an event that starts or stops dockerd, and wait until it has taken effect."""
     playground = invocation.playground
-    session, host = playground.session, playground.engines.hosts[invocation.node]
+    session = playground.session
+    host = playground.engines.hosts[invocation.node]
     await inject_event(session, parse_event(session, body))
     deadline = session.now + DAEMON_TIMEOUT
     while host.up != is_up:

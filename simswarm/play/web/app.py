@@ -54,7 +54,8 @@ class PageApp:
     """The ASGI application of the playground. It serves no Engine API."""
 
     def __init__(self, workspace: Workspace, access: Access) -> None:
-        self._workspace, self._access = workspace, access
+        self._workspace = workspace
+        self._access = access
         self._page = _build_page()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

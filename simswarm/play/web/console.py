@@ -31,7 +31,8 @@ class LineQueue:
     """A prompt, and the lines that wait for it."""
 
     def __init__(self, playground: Playground, prompt: Prompt, transcript: Transcript) -> None:
-        self._playground, self.prompt = playground, prompt
+        self._playground = playground
+        self.prompt = prompt
         self.lines: deque[str] = deque()
         self._transcript = transcript
         self._unfinished: list[str] = []
@@ -106,7 +107,8 @@ class Console:
         """Create a tab whose prompt starts on the node `name`."""
         self.name = name
         self.transcript = Transcript(outbox)
-        self._playground, self._outbox = playground, outbox
+        self._playground = playground
+        self._outbox = outbox
         self._history: deque[str] = deque(maxlen=MAX_HISTORY)
         self.keyboard = LineQueue(playground, Prompt(playground, self, name), self.transcript)
         self.buttons = LineQueue(playground, Prompt(playground, self, name), self.transcript)

@@ -18,7 +18,8 @@ def read_node_details(session: Session) -> list[NodeDetails]:
 
 def read_service_details(session: Session) -> list[ServiceDetails]:
     """Return the published ports and the networks of each committed service."""
-    committed, details = session.runner.state.committed, []
+    committed = session.runner.state.committed
+    details = []
     for name, facts in committed.services_by_name.items():
         service = facts.service
         allocated = () if service.endpoint is None else service.endpoint.ports

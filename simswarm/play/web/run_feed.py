@@ -40,7 +40,8 @@ class RunFeed:
             self._network = NetworkHistory(has_gossip=session.runner.scenario.cluster.gossip)
             self._build(*self._source)
             return
-        builder, start = self._source[1], self._read_clock()
+        builder = self._source[1]
+        start = self._read_clock()
         has_grown = len(session.world.trace) > builder.record_count
         is_outdated = has_grown or session.now >= self._built_until + IDLE_PERIOD
         if is_outdated and start >= self._next_build:
@@ -58,4 +59,5 @@ class RunFeed:
         run = builder.build(session.now) | self._network.build() | {"end": None}
         encoded = json.dumps(run, separators=(",", ":")).encode()
         if encoded != self.json:
-            self.version, self.json = self.version + 1, encoded
+            self.version = self.version + 1
+            self.json = encoded

@@ -76,7 +76,9 @@ class Workspace:
 
     def poll(self, request: PollRequest) -> Update:
         """Return the current state, with the entries, effects and run data that the page lacks."""
-        playground, session, cursor = self.playground, self.playground.session, request.cursor
+        playground = self.playground
+        session = self.playground.session
+        cursor = request.cursor
         self._match_consoles_to_nodes()
         self._feed.refresh(session)
         shown = session.now if request.past is None else request.past * MILLISECOND
@@ -106,7 +108,8 @@ class Workspace:
         if self._progress is None:
             return None
         self._progress.update()
-        lesson, done = self._progress.lesson, self._progress.done
+        lesson = self._progress.lesson
+        done = self._progress.done
         steps = [
             StepState(
                 step.text,

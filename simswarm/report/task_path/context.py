@@ -43,7 +43,9 @@ class SpecChange:
     def build_step(self) -> PathStep:
         """Return the first step of a task that was created from this spec."""
         record = self.record
-        mode, replicas, image = record.get("mode"), record.get("replicas"), record.get("image")
+        mode = record.get("mode")
+        replicas = record.get("replicas")
+        image = record.get("image")
         count = mode if mode != "replicated" else plural(replicas, "replica")
         spec = f"service {record.get('service')} ({count}, {shorten_digest(image)})"
         text = f"began a new run of {spec}" if record.get("action") == "rerun" else f"stored {spec}"
@@ -59,7 +61,8 @@ class SpecChange:
 
     def is_named_by(self, request: str) -> bool:
         """Return True if a command line refers to this service, or to its stack."""
-        service, words = self.record.get("service"), re.split(r"[\s=]+", request)
+        service = self.record.get("service")
+        words = re.split(r"[\s=]+", request)
         if words[:1] == ["stack"]:
             return any(service.startswith(f"{word}_") for word in words[2:])
         if self.record.get("action") == "create":
@@ -104,9 +107,13 @@ class SwarmContext:
         """Rebuild the services and nodes from the changes up to Raft index `index`."""
         while self._committed and (self._committed[-1].get("index") or 0) > index:
             self._committed.pop()
-        changes, self._changes = self._changes, []
-        self.specs, self._updates, self._drained = {}, {}, set()
-        self._joined_at, self._node_states = {}, {}
+        changes = self._changes
+        self._changes = []
+        self.specs = {}
+        self._updates = {}
+        self._drained = set()
+        self._joined_at = {}
+        self._node_states = {}
         for record in self._committed:
             self._on_committed_change(record)
         # The original objects also know their requests.
@@ -168,7 +175,8 @@ class SwarmContext:
                 during.append(change)
         named = [change for change in during if change.is_named_by(request)]
         for change in named:
-            change.calls, change.is_call_certain = [], True
+            change.calls = []
+            change.is_call_certain = True
         for change in named or during:
             change.calls.append(call)
             for path in change.paths:

@@ -119,7 +119,8 @@ class TaskPaths:
         if is_creation:
             self._create_path(record)
         if kind in ("task.state", "task.removed") and record.get("task") in self.paths:
-            path, index = self.paths[record.get("task")], record.get("index", None) or 0
+            path = self.paths[record.get("task")]
+            index = record.get("index", None) or 0
             self._undo.append(
                 _Undo(index, path, is_creation, path.state, path.desired, path.node, path.reached)
             )
@@ -153,8 +154,11 @@ class TaskPaths:
                 path.is_lost = True
                 text = "forced a new cluster, which doesn't know this task"
             else:
-                path.state, path.desired, path.node = undo.state, undo.desired, undo.node
-                path.reached, path.is_deleted = undo.reached, False
+                path.state = undo.state
+                path.desired = undo.desired
+                path.node = undo.node
+                path.reached = undo.reached
+                path.is_deleted = False
                 text = (
                     "forced a new cluster, which has lost the task's latest changes: "
                     f"its state is {path.state}, and its desired state is {path.desired}"
@@ -250,7 +254,8 @@ class TaskPaths:
 
     def _on_state(self, path: TaskPath, record: TraceRecord) -> None:
         was_preassigned = bool(path.node) and record.get("from") is not None
-        previous, path.state = path.state, record.get("to")
+        previous = path.state
+        path.state = record.get("to")
         path.node = record.get("assigned") or ""
         if previous == "new" and path.state == "pending":
             addresses = self._addresses.pop(path.id, ())
@@ -308,7 +313,8 @@ class TaskPaths:
                 _advance(path, record, "executor", "removed the container")
 
     def _update_progress(self, path: TaskPath, t: Instant) -> None:
-        remaining, reason = COMPONENTS[path.reached :], None
+        remaining = COMPONENTS[path.reached :]
+        reason = None
         if path.has_ended or path.state == "running":
             self._waiting.pop(path.id, None)
             self._obstacles.pop(path.id, None)
@@ -325,7 +331,8 @@ class TaskPaths:
         blocked, obstacle = self._obstacles.get(path.id, (None, None))
         if component == "scheduler" and path.id in self._outdated and path.is_wanted:
             quirk = describe_forgotten_task(path.service)
-            blocked, obstacle = component, f"{obstacle}; {quirk}" if obstacle else quirk
+            blocked = component
+            obstacle = f"{obstacle}; {quirk}" if obstacle else quirk
         if component in ("allocator", "scheduler"):
             return context.describe_missing_leader() or (obstacle if blocked == component else None)
         if outage := context.describe_outage(path.node):

@@ -76,7 +76,8 @@ def build_call_graph(
         known.setdefault((edge.caller, edge.callee), edge)
     if not known:
         return None
-    edges, numbers = list(known.values()), {pair: number for number, pair in enumerate(known)}
+    edges = list(known.values())
+    numbers = {pair: number for number, pair in enumerate(known)}
     columns = _assign_columns(edges)
     paths: list[list[Slot]] = [
         [
@@ -86,7 +87,8 @@ def build_call_graph(
         ]
         for number, edge in enumerate(edges)
     ]
-    places, boxes = _assign_grid_positions(paths, columns), list(columns)
+    places = _assign_grid_positions(paths, columns)
+    boxes = list(columns)
 
     def serialize(failure: FailingEdge | None) -> list[object] | None:
         if failure is None:
@@ -109,7 +111,8 @@ def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
     """Yield the call graph's edges from a scenario's traffic, proxies, calls and dependencies."""
     if not (scenario.traffic or scenario.applications):
         return
-    inferred, services = infer_applications(scenario), Services(scenario)
+    inferred = infer_applications(scenario)
+    services = Services(scenario)
     names = list_flow_names(scenario.traffic)
     for name, declared_flow, flow in zip(names, scenario.traffic, inferred.flows, strict=True):
         caller = Box(name, is_flow=True)
@@ -158,7 +161,8 @@ def _find_failing_edges(
             if until is not None:  # show even a single failure for at least 1 ms
                 track.append((max(until, track[0][0] + 1), None))
 
-    dater, history = OutageDater(scenario), RunHistory()
+    dater = OutageDater(scenario)
+    history = RunHistory()
     for record in records:
         if record.kind.startswith("engine."):
             history.on_record(record)
@@ -168,7 +172,8 @@ def _find_failing_edges(
             last_failed[key] = max(sent, last_failed.get(key, sent))
         if (change := dater.on_record(record)) is None:
             continue
-        state, since = change.record, to_milliseconds(change.at)
+        state = change.record
+        since = to_milliseconds(change.at)
         flow, caller, callee = _get_flow_and_edge(state)
         if state.get("state") == "failing":
             cause = describe_cause(state, history) or state.get("message")

@@ -85,7 +85,9 @@ def _format_steps(steps: Sequence[ProtocolStep], numbers: Sequence[int]) -> Iter
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
     for number in numbers:
-        step, skipped, shown = steps[number], number - shown - 1, number
+        step = steps[number]
+        skipped = number - shown - 1
+        shown = number
         if skipped:
             yield f"{'…':>10} {skipped} {'step' if skipped == 1 else 'steps'}"
         head = f"{step.t / 1e9:9.3f}s  {'!' if step.fault else step.node:<4}"
@@ -110,7 +112,9 @@ def _select_steps(
 ) -> list[int]:
     """Return the indexes of the steps to include in the summary."""
     states: dict[str, NodeState] = {}
-    milestones, related, active = [], [], []
+    milestones = []
+    related = []
+    active = []
     for number, step in enumerate(steps):
         before = states.get(step.node, NodeState(DOWN))
         after = states[step.node] = step.state or before

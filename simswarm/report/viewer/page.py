@@ -129,7 +129,8 @@ def make_page(
     `data` is embedded for the page's JavaScript. The `plain` lines are shown if JavaScript is
     disabled.
     """
-    script, style = _read_asset("page.js"), _read_asset("page.css")
+    script = _read_asset("page.js")
+    style = _read_asset("page.css")
     policy = build_content_security_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)

@@ -63,7 +63,8 @@ def build_protocol_page(
         opening = min(max(at_step, window[0]), window[-1])
     first = max(window.start, min(opening - MAX_STEPS // 2, window.stop - MAX_STEPS))
     shown = range(first, min(window.stop, first + MAX_STEPS))
-    changes, unfolded = describe_state_changes(steps), find_key_steps(steps)
+    changes = describe_state_changes(steps)
+    unfolded = find_key_steps(steps)
     initial = {step.node: step.state for step in steps[:first] if step.state}
     data = {
         "page": "protocol",
@@ -92,7 +93,8 @@ def _serialize_steps(
         receivers.setdefault(step.received, number)
     rows = []
     for number in shown:
-        step, change = steps[number], changes[number]
+        step = steps[number]
+        change = changes[number]
         optional: dict[str, object] = {
             "change": change,
             "state": step.state and (change or step.fault) and _serialize_state(step.state),

@@ -49,7 +49,8 @@ def build_raft_page(
         raise InvalidSpec(f"the trace of this run contains no Raft steps: {hint}")
     steps = extract_raft_steps(run.records)
     nodes = sorted({step.node for step in steps if step.node}, key=natural_sort_key)
-    heading, failure = run.heading(), run.first_failure
+    heading = run.heading()
+    failure = run.first_failure
     if failure is not None and all(step.t != failure for step in steps):
         insort(
             steps, ProtocolStep(failure, "", heading.summary, fault=True), key=lambda step: step.t
@@ -68,7 +69,8 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[ProtocolStep]:
     for group in _group_by_step(
         [record for record in records if record.node in states or not record.node]
     ):
-        first, node = group[0], group[0].node
+        first = group[0]
+        node = group[0].node
         if text := describe_fault(first):
             state = None
             if is_end_of_raft_member(first):
@@ -95,9 +97,11 @@ def extract_raft_steps(records: Sequence[TraceRecord]) -> list[ProtocolStep]:
             for send in sends
         )
         if first.kind == "net.delivered":
-            received, text = first.get("id"), _format_message(first)
+            received = first.get("id")
+            text = _format_message(first)
         else:
-            received, text = None, _describe_step_trigger(before, after, group)
+            received = None
+            text = _describe_step_trigger(before, after, group)
         notable = any(record.get("message", None) in _NOTABLE_MESSAGES for record in group)
         state = None if after is before else after
         steps.append(ProtocolStep(first.t_ns, node, text, state, received, sent, notable=notable))

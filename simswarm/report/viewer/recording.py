@@ -45,7 +45,9 @@ class Recording:
 
     def heading(self) -> Heading:
         """Return the header of the run's page."""
-        result, scenario, checks = self.result, self.scenario, self._build_checks()
+        result = self.result
+        scenario = self.scenario
+        checks = self._build_checks()
         model = result.get("model", {})
         traffic = [
             f"{name}: {flow['failed']:,} of {plural(flow['requests'], 'request')} failed"

@@ -65,7 +65,8 @@ class RunDataBuilder:
         """
         if not self._is_closed:
             self._story.advance(end)
-        scenario, tracks = self._scenario, self._tracks
+        scenario = self._scenario
+        tracks = self._tracks
         states: dict[Any, int] = {None: 0}
 
         def pack(track: Track[Any]) -> list[tuple[int, int]]:

@@ -47,7 +47,8 @@ def render_verdict_table(heading: Heading) -> str:
 
 
 def _render_table(caption: str, columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    head, body = _render_row("th", columns), "".join(_render_row("td", row) for row in rows)
+    head = _render_row("th", columns)
+    body = "".join(_render_row("td", row) for row in rows)
     return (
         f"<p><b>{escape(caption)}</b></p><table><thead>{head}</thead><tbody>{body}</tbody></table>"
     )

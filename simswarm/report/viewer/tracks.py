@@ -223,7 +223,8 @@ class Tracks:
     def _update_links(self) -> None:
         sides = self._links.find_sides(sorted(self.nodes, key=natural_sort_key))
         for name in self.nodes:
-            links, cuts = self._links.describe(name), self._links.count_cuts(name)
+            links = self._links.describe(name)
+            cuts = self._links.count_cuts(name)
             self._update_node(name, links=links, side=sides.get(name, 0), cuts=cuts)
 
     def _record_task_name(self, record: TraceRecord) -> None:
@@ -259,7 +260,8 @@ class Tracks:
                     self._update_task(task)
 
     def _update_service(self, name: str) -> None:
-        spec, view = self._find_last_change("service.spec", name), None
+        spec = self._find_last_change("service.spec", name)
+        view = None
         if spec is not None:
             replicas = spec.get("replicas") if spec.get("mode") == "replicated" else None
             view = ServiceView(replicas, self._get_committed_value("service.update", name))
@@ -275,8 +277,11 @@ class Tracks:
             if container is None:
                 return None
             return TaskView("stopping", container.node, "unknown to the managers")
-        state, desired, node = belief.get("to"), belief.get("desired"), belief.get("assigned") or ""
-        detail, is_wanted = f"state {state}, desired {desired}", desired in _WANTED
+        state = belief.get("to")
+        desired = belief.get("desired")
+        node = belief.get("assigned") or ""
+        detail = f"state {state}, desired {desired}"
+        is_wanted = desired in _WANTED
         if container is not None:
             if not is_wanted:
                 return TaskView("stopping", container.node, detail)

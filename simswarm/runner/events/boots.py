@@ -27,7 +27,9 @@ class BootTracker:
 
     def __init__(self, world: World, cluster: Cluster, start: Callable[[str], None]) -> None:
         """Create the tracker. `start` is called to start a node once its machine has booted."""
-        self._world, self._cluster, self._start = world, cluster, start
+        self._world = world
+        self._cluster = cluster
+        self._start = start
         self._off: dict[str, int] = {}
         """The machines that were taken down, each with the number of its last boot."""
         self._booting: dict[str, int] = {}
@@ -60,7 +62,8 @@ class BootTracker:
 
     def switch_on(self, name: str) -> None:
         """Start a node after the boot time, or immediately if its machine was not powered off."""
-        world, takes = self._world, self._compute_boot_time(name)
+        world = self._world
+        takes = self._compute_boot_time(name)
         host = world.host(name)
         if world.is_stopping(name):
             world.env.call_in(STOP_POLL, self.switch_on, name)

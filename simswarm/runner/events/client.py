@@ -181,14 +181,16 @@ class Clients:
         if isinstance(step, Done):
             self._finish_attempt(attempt, step)
         elif step is not None:
-            request, method = self.adapt(step), without_secrets(attempt.request.method)
+            request = self.adapt(step)
+            method = without_secrets(attempt.request.method)
             asked = next(self._numbers), method, attempt.target, request, self._world.now
             on_reply = partial(self._on_reply, attempt, partial(Exchange, *asked))
             self._world.call(attempt.target, request, on_reply, RESPONSE_TIMEOUT)
 
     def _finish_attempt(self, attempt: _CommandAttempt, done: Done) -> None:
         """Record an attempt that has ended; retry if the request allows it for this error."""
-        request, message = attempt.request, reword_for_versions(done.error, self._view.versions)
+        request = attempt.request
+        message = reword_for_versions(done.error, self._view.versions)
         self._world.observe(
             attempt.target,
             "call",
@@ -210,13 +212,16 @@ class Clients:
             and request.has_earlier_attempt_succeeded is not None
             and request.has_earlier_attempt_succeeded(done.error)
         ):
-            done, message = Done(done.output, ""), ""
-        results, error = self._view.action_results, without_secrets(message)
+            done = Done(done.output, "")
+            message = ""
+        results = self._view.action_results
+        error = without_secrets(message)
         if request.on_attempt is not None:
             # An earlier attempt without a response may have left nothing to do.
             no_effect = "" if request.undecided else done.no_effect
             was_refused = bool(error) and not done.output and not request.undecided
-            node, had_host_fault = attempt.target, bool(self._view.host_fault)
+            node = attempt.target
+            had_host_fault = bool(self._view.host_fault)
             request.on_attempt(
                 Attempt(node, self._world.t, error or no_effect, was_refused, had_host_fault)
             )
@@ -225,7 +230,8 @@ class Clients:
         if request.deploys is not None and not (error and request.may_fail):
             results.record_deployment(request.deploys, error)
         if request.following is not None:
-            following, request.following = request.following, None
+            following = request.following
+            request.following = None
             self.ask(following)
         is_fatal = any(word in done.error for word in request.fatal)
         if done.error and request.retry is not None and not is_fatal:
@@ -250,7 +256,9 @@ class ScenarioContext:
         action: actions.Docker,
         scenario: Scenario,
     ) -> None:
-        self._world, self._view, self._action = world, view, action
+        self._world = world
+        self._view = view
+        self._action = action
         self._variables = {**scenario.variables, **action.variables}
         host = parse(action.command).host
         self.node = scenario.cluster.nodes_by_hostname.get(host, host) if host else host
@@ -348,7 +356,8 @@ def build_docker_request(
     Raises:
         UsageError: docker's client refuses the command line.
     """
-    line, context = parse(action.command), ScenarioContext(world, view, action, scenario)
+    line = parse(action.command)
+    context = ScenarioContext(world, view, action, scenario)
     return ClientRequest(
         action.command.removeprefix("docker ").strip(),
         partial(line.command.start, context),
@@ -410,6 +419,7 @@ class StreamingCommand:
 
     def _continue_command(self, step: Value | None) -> None:
         if isinstance(step, Done):
-            self._call, self.error = None, step.error
+            self._call = None
+            self.error = step.error
         elif step is not None:
             self._call = self._world.call(self._node, step, self._on_reply, FOREVER)

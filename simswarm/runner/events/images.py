@@ -20,7 +20,8 @@ class EngineImageCommands:
     """Implements the `docker image` commands on one simulated engine."""
 
     def __init__(self, engine: Engine) -> None:
-        self._images, self._containers = engine.images, engine.containers
+        self._images = engine.images
+        self._containers = engine.containers
 
     def pull(self, name: str) -> list[str]:
         """Pull an image."""

@@ -74,7 +74,8 @@ class PatchRunner:
 
     def can_patch(self, name: str) -> bool:
         """Return True if a node is up and in the swarm."""
-        truth, is_known = self._view.truth, self._view.committed.find_node(name) is not None
+        truth = self._view.truth
+        is_known = self._view.committed.find_node(name) is not None
         return is_known and name not in truth.left and not truth.is_unavailable(name)
 
     def start(
@@ -159,7 +160,8 @@ class PatchRunner:
 
     def _patch_node(self, event: Event, name: str, boot: Boot) -> Pauses:
         assert event.patch is not None
-        view, world = self._view, self._world
+        view = self._view
+        world = self._world
         facts = view.committed.find_node(name)
         if facts is None or not self.can_patch(name):
             why = "down" if name in view.truth.down else "not in the swarm"
@@ -194,7 +196,8 @@ class PatchRunner:
         Raises:
             _StepTimeout: The time limit has expired.
         """
-        since, limit = self._world.t, self._compute_time_limit()
+        since = self._world.t
+        limit = self._compute_time_limit()
         while why := reason():
             if self._world.t - since >= limit:
                 raise _StepTimeout(f"{failure} after {format_span(limit)} ({why})")
@@ -210,11 +213,13 @@ class PatchRunner:
         Raises:
             _StepTimeout: The time limit has expired.
         """
-        since, limit = self._world.t, self._compute_time_limit()
+        since = self._world.t
+        limit = self._compute_time_limit()
         while True:
             responses: list[Done] = []
             request = set_availability((self._get_node_reference(name),), availability)
-            request.event, request.on_done = event.id, responses.append
+            request.event = event.id
+            request.on_done = responses.append
             self._clients.ask(request)
             while not responses:  # Every request ends, by a timeout if need be.
                 yield POLL_INTERVAL
@@ -238,7 +243,8 @@ class PatchRunner:
         Raises:
             _StepTimeout: The time limit has expired.
         """
-        world, limit = self._world, self._compute_time_limit()
+        world = self._world
+        limit = self._compute_time_limit()
         since = ready_since = world.t
         while world.t - ready_since < UPDATE_MONITOR:
             yield POLL_INTERVAL

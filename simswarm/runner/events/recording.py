@@ -29,7 +29,8 @@ class EventRecorder:
     """The scenario that a run started from, and the events that were injected since."""
 
     def __init__(self, scenario: Scenario, world: World) -> None:
-        self._scenario, self._world = scenario, world
+        self._scenario = scenario
+        self._world = world
         self.spool: IO[str] = StringIO()
         """The injected events, one per line. A long session replaces this with a file."""
         self.event_count = len(scenario.events)
@@ -53,7 +54,8 @@ class EventRecorder:
     @property
     def base_scenario(self) -> Scenario:
         """The scenario of the run, without the settings of nodes that aren't added yet."""
-        scenario, known = self._scenario, self.joining | self._world.hosts.keys()
+        scenario = self._scenario
+        known = self.joining | self._world.hosts.keys()
         nodes = {name: node for name, node in scenario.cluster.nodes.items() if name in known}
         cluster = scenario.cluster.model_copy(update={"nodes": nodes})
         return scenario.model_copy(update={"cluster": cluster})

@@ -113,7 +113,8 @@ class AvailabilityChecker(AlwaysChecker):
     @property
     def _period(self) -> tuple[Instant, Instant]:
         """The part of the expectation's time window that has elapsed so far."""
-        (start, end), last = self.span, self.view.event_times.end
+        (start, end) = self.span
+        last = self.view.event_times.end
         if last is None:
             last = self.view.now + 1
         return last if start is None else start, last if end is None else min(end, last)
@@ -136,7 +137,8 @@ class AvailabilityChecker(AlwaysChecker):
     def evaluate(self, now: Instant) -> None:
         """Update the lowest healthy task count and the longest downtimes seen so far."""
         self.has_evaluated = True
-        view, check = self.view, self.check
+        view = self.view
+        check = self.check
         if check.min is not None:
             self._sample_healthy_replicas(now)
         if check.service is not None and check.max_downtime is not None:
@@ -175,7 +177,8 @@ class AvailabilityChecker(AlwaysChecker):
         share = healthy * WHOLE // desired if desired else WHOLE
         value = share if isinstance(self.check.min, Portion) else healthy
         if value < self._lowest:
-            self._lowest, self._lowest_at = value, now
+            self._lowest = value
+            self._lowest_at = now
 
     def _update_failure_series(self) -> None:
         for flow in self._monitored:
@@ -221,7 +224,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def get_wakeup_times(self) -> tuple[Instant, ...]:
         """Return the wake-up times, including the time at which the downtime exceeds its limit."""
-        since, limit = self._downtime.since, self.check.max_downtime
+        since = self._downtime.since
+        limit = self.check.max_downtime
         if since is None or limit is None:
             return super().get_wakeup_times()
         return (*super().get_wakeup_times(), since + limit + 1)
@@ -273,7 +277,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the downtime depends on a client's side of a partition."""
-        limit, longest = self.check.max_downtime, self._unreachable.longest
+        limit = self.check.max_downtime
+        longest = self._unreachable.longest
         if limit is None or longest <= limit or self._evaluated_flows:
             return ""
         return (
@@ -289,7 +294,8 @@ class AvailabilityChecker(AlwaysChecker):
         return next(filter(None, map(self._find_inconclusive_reason, flows)), "")
 
     def _find_inconclusive_reason(self, monitored: MonitoredFlow) -> str:
-        check, interval = self.check, monitored.flow.rate.interval
+        check = self.check
+        interval = monitored.flow.rate.interval
         if (missed := monitored.log.missed(self._period)) and self._may_exceed_limit(monitored):
             reason = monitored.log.get_first_miss_reason(self._period)
             return f"{plural(missed, 'request')} of '{monitored.name}' went unmeasured: {reason}"
@@ -322,7 +328,9 @@ class AvailabilityChecker(AlwaysChecker):
 
     def _may_exceed_limit(self, monitored: MonitoredFlow) -> bool:
         """Return True if a limit would be exceeded had all unmeasured requests failed."""
-        check, period, interval = self.check, self._period, monitored.flow.rate.interval
+        check = self.check
+        period = self._period
+        interval = monitored.flow.rate.interval
         log = monitored.log.build_worst_case_log()
         counts_breaks = (
             check.broken_connections is not None and monitored.flow.connections == "kept"
@@ -354,7 +362,8 @@ class AvailabilityChecker(AlwaysChecker):
         )
         self.cause = ", ".join(reading.cause for reading in readings if reading.is_broken)
         if readings:
-            self.measured, self.margin = readings[-1].measured, readings[-1].margin
+            self.measured = readings[-1].measured
+            self.margin = readings[-1].margin
         if self._latencies and not self._has_capacity_limit():
             self.message += f"; {NO_CAPACITY}"
 
@@ -399,11 +408,13 @@ class AvailabilityChecker(AlwaysChecker):
         """Return True if the measured downtime would be longer had unmeasured requests failed."""
         if not self.check.measures_downtime:
             return False
-        flows, period = self._evaluated_flows, self._period
+        flows = self._evaluated_flows
+        period = self._period
         longest = max([self._downtime.longest, *(flow.failures.longest for flow in flows)])
         for flow in flows:
             if flow.log.missed(period):
-                log, interval = flow.log.build_worst_case_log(), flow.flow.rate.interval
+                log = flow.log.build_worst_case_log()
+                interval = flow.flow.rate.interval
                 series = FailureSeries(log, interval, self.check.max_downtime)
                 series.read(period, is_final=True)
                 if series.longest > longest + interval:
@@ -412,7 +423,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def _has_capacity_limit(self) -> bool:
         """Return True if any service that handles the requests has a `capacity` limit."""
-        view, period = self.view, self._period
+        view = self.view
+        period = self._period
         entered = [
             name
             for flow in self._evaluated_flows
@@ -426,7 +438,9 @@ class AvailabilityChecker(AlwaysChecker):
 
     def _compute_worst_measurements(self) -> Iterator[Measurement]:
         """Yield the worst measurement across all traffic flows for each configured limit."""
-        check, flows, period = self.check, self._evaluated_flows, self._period
+        check = self.check
+        flows = self._evaluated_flows
+        period = self._period
         if check.max_downtime is not None:
             yield self._measure_longest_downtime(check.max_downtime, flows)
         match check.min:
@@ -452,7 +466,8 @@ class AvailabilityChecker(AlwaysChecker):
             yield self._measure_max_latency(percent, limit, measured)
 
     def _measure_longest_downtime(self, limit: Duration, flows: list[MonitoredFlow]) -> Measurement:
-        longest, cause = self._downtime.longest, self._downtime.cause
+        longest = self._downtime.longest
+        cause = self._downtime.cause
         kind = f"downtime {cause}".rstrip() if longest > limit else "consecutive failed requests"
         cause = f" because {cause}" if cause else ""
         for flow in flows:
@@ -489,7 +504,8 @@ class AvailabilityChecker(AlwaysChecker):
     def _measure_max_failure_rate(self, limit: int, flows: list[MonitoredFlow]) -> Measurement:
         period = self._period
         worst = max(flows, key=lambda flow: flow.log.failed(period) / flow.log.sent(period))
-        failed, sent = worst.log.failed(period), worst.log.sent(period)
+        failed = worst.log.failed(period)
+        sent = worst.log.sent(period)
         percent = 100 * failed / sent
         suffix = self._format_flow_suffix(worst) if failed else ""
         description = f"{failed} of {plural(sent, 'request')}{suffix} failed"
@@ -506,10 +522,8 @@ class AvailabilityChecker(AlwaysChecker):
         value = _percentile(latencies, percent)
         at_best = [0] * worst.log.missed(self._period) + latencies
         is_broken = not self.partial and _percentile(at_best, percent) > limit
-        name, bound = (
-            f"p{percent} of latencies{self._format_flow_suffix(worst)}",
-            f"at most {format_duration_limit(limit)}",
-        )
+        name = f"p{percent} of latencies{self._format_flow_suffix(worst)}"
+        bound = f"at most {format_duration_limit(limit)}"
         if value == FAILED:
             failed = f"{latencies.count(FAILED)} of {plural(len(latencies), 'request')} failed"
             description = f"{name} exceeds the limit, because {failed} ({bound})"

@@ -257,7 +257,8 @@ class EventuallyChecker(ExpectationChecker):
     @property
     def deadline(self) -> Instant | None:
         """The time by which the condition must be true, or None if unknown or unlimited."""
-        start, within = self.start, self.check.within
+        start = self.start
+        within = self.check.within
         return None if start is None or within is None else start + within
 
     def observe(self, now: Instant) -> None:
@@ -323,7 +324,8 @@ class EventuallyChecker(ExpectationChecker):
 
     def outcome(self) -> ExpectationResult:
         """Return the result, with a lower bound for the time if the condition never became true."""
-        outcome, start = super().outcome(), self.start
+        outcome = super().outcome()
+        start = self.start
         if self.measured is not None or start is None or self.is_overruled:
             return outcome
         if not self.has_lower_bound():
@@ -347,7 +349,8 @@ class EventuallyChecker(ExpectationChecker):
 
     def _on_condition_met(self, at: Instant, prefix: str) -> None:
         """Compare the time at which the condition became true with the deadline."""
-        start, within = self.start, self.check.within
+        start = self.start
+        within = self.check.within
         assert start is not None
         elapsed = at - start
         self.measured = elapsed / 1e9
@@ -426,7 +429,9 @@ class StateChecker(EventuallyChecker):
 
     def _review_pass(self, now: Instant) -> None:
         """Withdraw a provisional pass, or record whether its state has ended."""
-        view, after, node = self.view, self.check.after, self._returning_node
+        view = self.view
+        after = self.check.after
+        node = self._returning_node
         is_immediate = self._follows_event and self.at == self.start
         is_in_flight = (
             is_immediate
@@ -443,7 +448,8 @@ class StateChecker(EventuallyChecker):
             self._returning_node = view.find_returning_node()
         if self._doubt:
             if not self.is_late(now) and self.is_in_state() and not view.find_returning_node():
-                self._doubt, self._held_before_event = "", False
+                self._doubt = ""
+                self._held_before_event = False
         elif node and not self.is_in_state():
             self._doubt = (
                 f"this was true only until {seconds(now)}, while {node} was returning; the "
@@ -472,7 +478,8 @@ class StateChecker(EventuallyChecker):
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the state existed only before the event took effect."""
-        node, view = self._returning_node, self.view
+        node = self._returning_node
+        view = self.view
         if node in view.truth.booting or node in view.committed.old_tasks.values():
             return self._doubt or f"the run ended while {node} was returning; set a later `until`"
         return self._doubt
@@ -506,7 +513,8 @@ class AlwaysChecker(ExpectationChecker):
         if start is None:
             return False
         is_empty = end is not None and start >= end
-        window, unfinished = self.window, self.view.action_results.unfinished
+        window = self.window
+        unfinished = self.view.action_results.unfinished
         is_patching = isinstance(window, Throughout) and window.id in unfinished
         is_cut_short = is_patching or bool(self._explain_partial_measurement(end_of_run))
         return self.verdict != "undecided" or not (is_empty or is_cut_short)
@@ -543,7 +551,8 @@ class AlwaysChecker(ExpectationChecker):
     def finish(self, now: Instant) -> None:
         """Pass if the whole window was evaluated and no limit was exceeded."""
         why_partial = self._explain_partial_measurement(now)
-        was_interrupted, self.partial = self.partial, bool(why_partial)
+        was_interrupted = self.partial
+        self.partial = bool(why_partial)
         if not self.has_evaluated:
             if self.verdict is None and not self.decide_if_never_started(self.window):
                 self.decide("undecided", None, why_partial or self._explain_empty_window(now))

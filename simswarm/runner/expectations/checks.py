@@ -175,7 +175,8 @@ class NeverTrueChecker(ConditionHoldsChecker):
         return self.window is None and bool(names) and names <= {("running",), ("healthy",)}
 
     def _track_first_deploy(self, now: Instant) -> None:
-        view, condition = self.view, self.check.condition
+        view = self.view
+        condition = self.check.condition
         self.has_evaluated = True
         self._has_run |= any(view.truth.healthy.get(path.parts[1]) for path in condition.paths)
         has_events = view.action_results.event_count > 0
@@ -185,7 +186,8 @@ class NeverTrueChecker(ConditionHoldsChecker):
         elif has_events:
             self.close(now)
         elif not condition.evaluate(build_variables(view)):
-            self._true_since, self._started = None, now
+            self._true_since = None
+            self._started = now
 
     def close(self, now: Instant) -> None:
         """Fail if the condition is still true because the first deploy hasn't completed."""
@@ -326,7 +328,8 @@ class LeaderElectedChecker(EventuallyChecker):
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result, with the end of the window and the manager that led at that time."""
-        outcome, leader = self.outcome(), self._leader_at_deadline
+        outcome = self.outcome()
+        leader = self._leader_at_deadline
         if not leader or self.at is None or self.is_overruled:
             return outcome
         end = seconds(self.at if self.deadline is None else self.deadline)
@@ -345,7 +348,8 @@ class LeaderElectedChecker(EventuallyChecker):
         change = next((change for change in self._list_elections() if not _is_brief(change)), None)
         if change is None:
             return None
-        self._counted_at, self._message_before = change.at, self.message
+        self._message_before = self.message
+        self._counted_at = change.at
         return change.at, f"{change.leader} leads term {change.term}, "
 
     def describe_failure(self) -> str:
@@ -368,7 +372,8 @@ class LeaderElectedChecker(EventuallyChecker):
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Pass if no election was needed."""
-        view, leader = self.view, self.view.truth.leader
+        view = self.view
+        leader = self.view.truth.leader
         self._leader_at_deadline = leader
         if not view.has_working_leader():
             super().on_deadline_missed(now)
@@ -463,7 +468,8 @@ class RaftStabilityChecker(AlwaysChecker):
         """Count the committed entries that were lost in the window."""
         lost = self.view.committed_lost
         if not self.has_evaluated:
-            self.has_evaluated, self._lost_before = True, lost
+            self.has_evaluated = True
+            self._lost_before = lost
         self._lost = max(self._lost, lost - self._lost_before)
         self._doubt = self._explain_unverified_log()
 
@@ -507,7 +513,8 @@ class RaftStabilityChecker(AlwaysChecker):
     def describe(self) -> None:
         """Report each count with its limit."""
         counted = self._count_against_limits()
-        self.measured, self.margin = counted[-1][0], float(counted[-1][1] - counted[-1][0])
+        self.measured = counted[-1][0]
+        self.margin = float(counted[-1][1] - counted[-1][0])
         parts = [
             f"{what} (at most {maximum}, margin {maximum - n})" for n, maximum, what in counted
         ]

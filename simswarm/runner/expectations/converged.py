@@ -45,7 +45,8 @@ from simswarm.swarm.model.objects import UpdateState
 
 def get_monitoring_period(service: ServiceFacts) -> Duration:
     """Return the time for which a service must stay stable to count as converged."""
-    spec, status = service.service.spec, service.update
+    spec = service.service.spec
+    status = service.update
     rolled_back = status is not None and status.state is UpdateState.ROLLBACK_COMPLETED
     config = spec.rollback if rolled_back else spec.update
     return UPDATE_MONITOR if config is None or config.monitor is None else config.monitor
@@ -97,7 +98,8 @@ class StabilityTracker:
             )
         if self.since is None:
             self.since = now
-        was_undetected, self.undetected = self.undetected, view.find_undetected_losses(selected)
+        was_undetected = self.undetected
+        self.undetected = view.find_undetected_losses(selected)
         if was_undetected or self.undetected:
             self._delayed_until = now
 
@@ -144,13 +146,15 @@ class StabilityTracker:
 
     def find_waits(self) -> list[Wait]:
         """Return what each service that hasn't settled is waiting for, as far as that is known."""
-        view, selected = self._view, self._get_selected_services() or ()
+        view = self._view
+        selected = self._get_selected_services() or ()
         unsettled = (service for service in selected if not view.is_settled(service))
         return [wait for service in unsettled if (wait := find_service_wait(view, service))]
 
     def describe_hidden_wait(self) -> str:
         """Return what convergence waits for although all tasks run, or an empty string."""
-        view, selected = self._view, self._get_selected_services() or ()
+        view = self._view
+        selected = self._get_selected_services() or ()
         for service in selected:
             runs_once = service.is_job or view.is_one_shot(service)
             if runs_once and view.is_settled(service):
@@ -169,7 +173,8 @@ class StabilityTracker:
         """Return a remark for each service whose count of tasks omits some that are running."""
         remarks = []
         for service in self._get_selected_services() or ():
-            running, current = self._view.count_running_containers(service), service.up_to_date
+            running = self._view.count_running_containers(service)
+            current = service.up_to_date
             if current < running and not self._explain_shortfall(service):
                 remarks.append(
                     f"{service.name} has {running} running, but only {current} with the current "
@@ -282,7 +287,8 @@ class ConvergedChecker(EventuallyChecker):
             self._doubt = self._explain_outdated_state(now)
 
     def _explain_outdated_state(self, now: Instant) -> str:
-        after, results = self.check.after, self.view.action_results
+        after = self.check.after
+        results = self.view.action_results
         awaits_command = self._has_stayed_converged(now) and results.is_command_in_flight(
             after.id, now
         )
@@ -294,7 +300,8 @@ class ConvergedChecker(EventuallyChecker):
         return self._doubt
 
     def _track_earlier_updates(self, now: Instant) -> None:
-        after, start = self.check.after, self.start
+        after = self.check.after
+        start = self.start
         if not isinstance(after, AfterEvent) or (start is not None and now > start):
             return
         updating = self._span.list_updating_services()
@@ -305,7 +312,9 @@ class ConvergedChecker(EventuallyChecker):
 
     def _has_stayed_converged(self, now: Instant) -> bool:
         """Return True if the stable period spans the event, and no node with tasks was lost."""
-        after, since, start = self.check.after, self._span.since, self.start
+        after = self.check.after
+        since = self._span.since
+        start = self.start
         if not isinstance(after, AfterEvent) or since is None or start is None:
             return False
         return since <= start - after.delay < now and not self._span.is_delayed
@@ -362,7 +371,8 @@ class ConvergedChecker(EventuallyChecker):
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the services' convergence time, once the monitoring period has passed."""
-        since, confirmed = self._span.since, self._span.get_confirmation_time(start)
+        since = self._span.since
+        confirmed = self._span.get_confirmation_time(start)
         if since is None or confirmed is None or now < confirmed:
             return None
         if self.verdict is None:
@@ -374,12 +384,14 @@ class ConvergedChecker(EventuallyChecker):
 
         The deadline is not missed while a stable period that began in time is still ongoing.
         """
-        since, deadline = self._span.since, self.deadline
+        since = self._span.since
+        deadline = self.deadline
         return super().is_late(now) and (since is None or since > (deadline or 0))
 
     def get_wakeup_times(self) -> tuple[Instant, ...]:
         """Return the times at which to run the check, including the monitoring period's end."""
-        times, confirmed = super().get_wakeup_times(), self._span.get_confirmation_time(self.start)
+        times = super().get_wakeup_times()
+        confirmed = self._span.get_confirmation_time(self.start)
         return times if confirmed is None or self.start is None else (*times, confirmed)
 
     def get_extra_run_time(self) -> Duration | None:
@@ -393,7 +405,8 @@ class ConvergedChecker(EventuallyChecker):
 
     def finish(self, now: Instant) -> None:
         """Decide `undecided` if the run ends during the monitoring period."""
-        start, is_open = self.start, self.verdict is None and self._span.since is not None
+        start = self.start
+        is_open = self.verdict is None and self._span.since is not None
         if is_open and start is not None and now >= start:
             awaited = "the monitoring period had elapsed"
             if lost := self._span.undetected:

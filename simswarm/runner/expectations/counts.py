@@ -239,7 +239,8 @@ class ReachesBoundsChecker(StateChecker):
 
         A task that moves from one forbidden node to another runs nowhere for a moment.
         """
-        check, view = self.check, self.view
+        check = self.check
+        view = self.view
         if not isinstance(check, model.Spread | model.Placement):
             return ""
         if _has_no_task_to_check(check, view):
@@ -253,7 +254,8 @@ class ReachesBoundsChecker(StateChecker):
 
     def describe_failure(self) -> str:
         """Return a failure message with the current count and its expected bounds."""
-        value, bounds = measure_count(self.check, self.view, self.resolver), get_bounds(self.check)
+        value = measure_count(self.check, self.view, self.resolver)
+        bounds = get_bounds(self.check)
         if value is not None and not bounds.holds(value):
             return f"{value}, not {bounds},"
         return self._explain_transition() or f"still not {bounds}"
@@ -315,13 +317,15 @@ class StaysInBoundsChecker(AlwaysChecker):
             return
         limits = get_bounds(self.check)
         if not self.has_evaluated or limits.margin(value) < limits.margin(self._worst):
-            self._worst, self._worst_at = value, now
+            self._worst = value
+            self._worst_at = now
             self._forbidden_nodes = _list_forbidden_nodes(self.check, self.view, self.resolver)
         if not self._has_checked_task:
             self._has_checked_task = not _has_no_task_to_check(self.check, self.view)
         self._frozen_count = _explain_frozen_count(self.check, self.view, self.resolver)
         if not self.has_evaluated:
-            self.has_evaluated, self._first_value = True, value
+            self.has_evaluated = True
+            self._first_value = value
         if limits.holds(value):
             self._end_violation(now)
         elif self._violated_since is None:
@@ -348,7 +352,8 @@ class StaysInBoundsChecker(AlwaysChecker):
 
     @cached_property
     def _exempts_first_deploy(self) -> bool:
-        check, view = self.check, self.view
+        check = self.check
+        view = self.view
         if check.during is not None or not isinstance(check, model.Running | model.Spread):
             return False
         is_deployed = check.service in view.committed.services_by_name
@@ -395,7 +400,8 @@ class StaysInBoundsChecker(AlwaysChecker):
         """Report the worst value and, after a failure, the duration of the violations."""
         limits = get_bounds(self.check)
         margin = limits.margin(self._worst)
-        self.measured, self.margin = self._worst, float(margin)
+        self.measured = self._worst
+        self.margin = float(margin)
         value = str(self._worst)
         if self.verdict == "fail":
             self.cause = "too low" if limits.margin(self._worst + 1) > margin else "too high"
@@ -409,7 +415,8 @@ class StaysInBoundsChecker(AlwaysChecker):
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result, with the forbidden nodes and the start of the violations."""
-        outcome, first = self.outcome(), self._first_violated_at
+        outcome = self.outcome()
+        first = self._first_violated_at
         if outcome.verdict != "fail" or first is None:
             return outcome
         parts = [outcome.message]

@@ -73,7 +73,8 @@ class DataKeptChecker(AlwaysChecker):
     def build_successor(self, expectation: model.Expectation) -> Self:
         """Return the next occurrence's checker, which knows the tasks that have written so far."""
         successor = super().build_successor(expectation)
-        successor._writers, successor._checked = dict(self._writers), set(self._checked)
+        successor._writers = dict(self._writers)
+        successor._checked = set(self._checked)
         return successor
 
     @property
@@ -82,7 +83,8 @@ class DataKeptChecker(AlwaysChecker):
 
     def observe(self, now: Instant) -> None:
         """Track container starts, including those before the expectation's time window opens."""
-        service, containers = self._service, self.view.truth.containers.values()
+        service = self._service
+        containers = self.view.truth.containers.values()
         running = [
             container.task for container in containers if container.service == self.check.service
         ]
@@ -107,10 +109,12 @@ class DataKeptChecker(AlwaysChecker):
                 self.rivals.add((conflict.second if is_first else conflict.first).service)
 
     def _on_task_started(self, task: Task, now: Instant) -> None:
-        slot, writer = self.view.committed.slot_name(task), self.view.data.build_writer(task)
+        slot = self.view.committed.slot_name(task)
+        writer = self.view.data.build_writer(task)
         if has_identity_of_node(task.spec.container):
             self._exchange_predecessors(slot, writer)
-        before, self._writers[slot] = self._writers.get(slot), writer
+        before = self._writers.get(slot)
+        self._writers[slot] = writer
         if not self.is_open(now) or (before is not None and before.task == task.id):
             return
         self._replaced += before is not None
@@ -129,7 +133,8 @@ class DataKeptChecker(AlwaysChecker):
 
         The next task of the other slot must then get the data that this slot has left.
         """
-        service, before = self._service, self._writers.get(slot)
+        service = self._service
+        before = self._writers.get(slot)
         if service is None or before is None or not self._describe_missing_data(before, writer):
             return
         for other_slot, desired in self._find_desired_tasks(service).items():
@@ -137,7 +142,8 @@ class DataKeptChecker(AlwaysChecker):
             if other is None or other.task == desired.id or other.node != writer.node:
                 continue
             if not self._describe_missing_data(other, writer):
-                self._writers[slot], self._writers[other_slot] = other, before
+                self._writers[slot] = other
+                self._writers[other_slot] = before
                 return
 
     def _add_loss(self, cause: str, description: str) -> None:
@@ -305,7 +311,8 @@ class DataKeptChecker(AlwaysChecker):
     def describe(self) -> None:
         """Report the first data loss or conflict, or else the number of replaced tasks."""
         failures = [*self._conflicts.values(), *self.losses]
-        self.measured, self.margin = len(failures), float(-len(failures))
+        self.measured = len(failures)
+        self.margin = float(-len(failures))
         if failures:
             more = f" (and {len(failures) - 1} more)" if len(failures) > 1 else ""
             self.message = failures[0] + more

@@ -45,7 +45,8 @@ class Downtime:
             if now - self.since > self.longest:
                 self.longest = now - self.since
                 self.cause, _ = self._time_by_cause.most_common(1)[0]
-        self._observed_at, self._current_cause = now, cause
+        self._observed_at = now
+        self._current_cause = cause
         if not is_down:
             self.since = None
         elif self.since is None:
@@ -96,7 +97,8 @@ class FailureSeries:
     def _on_failure(self, sent: Instant) -> None:
         has_paused = sent - self._last > PAUSE_INTERVALS * self._interval
         if self.since is None or has_paused or self._log.missed((self._last, sent)):
-            self.since, self._length = sent, 0
+            self.since = sent
+            self._length = 0
         self._length += 1
         lasted = sent - self.since
         if self._limit or self._is_outage(lasted):

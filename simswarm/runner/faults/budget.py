@@ -78,7 +78,8 @@ def count_peak_faulty_managers(
 
 
 def _count_faulty_managers(outages: Iterable[Outage]) -> int:
-    names, unknown = dict[str, None](), 0
+    names = dict[str, None]()
+    unknown = 0
     for outage in outages:
         names.update(dict.fromkeys(outage.nodes))
         unknown += outage.unknown
@@ -179,7 +180,8 @@ class _OutageFinder:
         return None
 
     def _find_end_time(self, event: Event, start: Instant) -> Instant:
-        trigger, undo = event.trigger, event.undo_after
+        trigger = event.trigger
+        undo = event.undo_after
         if isinstance(trigger, Every):
             until = trigger.until
             return FOREVER if until is None or undo is None else until + undo
@@ -255,7 +257,8 @@ class _OutageFinder:
         return ManagerSet(tuple(names), unknown)
 
     def _resolve_target(self, target: Target) -> ManagerSet:
-        managers, count = self._managers, len(self._managers)
+        managers = self._managers
+        count = len(self._managers)
         match target:
             case Named(name) if self._network.can_forward(name) and self._network.links:
                 return ManagerSet((), count)  # Routes between any managers may depend on it.

@@ -47,15 +47,17 @@ if TYPE_CHECKING:  # Reading a bundle shouldn't load the simulator.
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")
 FORMAT = 1
-LOCK, TRACE, RESULT, META = "scenario.lock.yaml", "trace.ndjson.gz", "result.json", "meta.json"
+LOCK = "scenario.lock.yaml"
+TRACE = "trace.ndjson.gz"
+RESULT = "result.json"
+META = "meta.json"
 VIEWS = "views"
 MAX_PARTS = 1_000
-BASE_BYTES, MAX_RATIO = 16_000_000, 100
-"""The limits that guard against zip bombs.
-
-A bundle's entries may total `BASE_BYTES` plus `MAX_RATIO` times the bundle's file size. The trace
-counts with its gzipped size; `userfiles.py` limits its decompressed size.
-"""
+# The limits that guard against zip bombs. A bundle's entries may total `BASE_BYTES` plus
+# `MAX_RATIO` times the bundle's file size. The trace counts with its gzipped size; `userfiles.py`
+# limits its decompressed size.
+BASE_BYTES = 16_000_000
+MAX_RATIO = 100
 UNREADABLE = (
     *(OSError, EOFError, ValueError, RuntimeError, struct.error, zlib.error, lzma.LZMAError),
     zipfile.BadZipFile,
@@ -291,7 +293,9 @@ class Bundle:
         """Return the trace as `TraceRecord` objects. A long trace is mostly kept on disk."""
         records = TraceStore()
         for record in self.records():
-            t, node, kind = round(record.pop("t") * 1e9), record.pop("node"), record.pop("kind")
+            t = round(record.pop("t") * 1e9)
+            node = record.pop("node")
+            kind = record.pop("kind")
             fields = tuple(
                 (name, tuple(value) if isinstance(value, list) else value)
                 for name, value in record.items()
@@ -356,7 +360,8 @@ def _is_trace_record(record: Any) -> bool:
 
 def compare_bundles(a: Bundle, b: Bundle) -> JsonObject:
     """Compare the verdicts and measurements of two run bundles."""
-    first, second = a.result, b.result
+    first = a.result
+    second = b.result
     expectations = [
         {entry["name"]: entry for entry in run.get("expectations", [])} for run in (first, second)
     ]

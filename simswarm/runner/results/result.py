@@ -139,7 +139,8 @@ def serialize_nodes(view: ClusterView) -> dict[str, schema.Node]:
     nodes: dict[str, schema.Node] = {}
     known = view.committed.nodes.values()
     for facts in sorted(known, key=lambda facts: _natural_sort_key(facts.node.name)):
-        node, name = facts.node, facts.node.name
+        node = facts.node
+        name = facts.node.name
         reachability = None
         if name in members:
             is_cut_off = not leader or not view.truth.is_up(name)

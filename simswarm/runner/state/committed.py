@@ -561,7 +561,8 @@ class CommittedState:
 
     def _count_job_task(self, facts: ServiceFacts, task: Task, sign: int, *, is_up: bool) -> None:
         """Add a job's task to its counters (`sign` 1), or subtract it (`sign` -1)."""
-        job, state = facts.service.job, task.status.state
+        job = facts.service.job
+        state = task.status.state
         current = job is not None and task.job_iteration == job.iteration
         if current and state == TaskState.COMPLETE:
             facts.completed += sign

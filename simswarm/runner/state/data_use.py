@@ -122,7 +122,8 @@ class DataUse:
             self._closed |= {server.task for server in self._servers if server.task == task}
             return
         self._closed.discard(task)
-        handovers, self._handovers = self._handovers, []
+        handovers = self._handovers
+        self._handovers = []
         for handover in filter(self._is_ongoing, handovers):
             if handover.second.task == task:
                 self._report_conflict(handover)
@@ -131,7 +132,8 @@ class DataUse:
 
     def on_committed(self) -> None:
         """Process the earlier starts whose tasks may be known now."""
-        starts, self._unknown = self._unknown, []
+        starts = self._unknown
+        self._unknown = []
         for record in starts:
             if (record.node, record.get("task", "")) in self._truth.containers:
                 self.on_container_start(record)
@@ -164,7 +166,8 @@ class DataUse:
             else:
                 owner = task.id if location.scope == "container" else ""
                 storage.append(Storage(directory, owner=owner))
-        slot, command = self._committed.slot_name(task), container.command + container.args
+        slot = self._committed.slot_name(task)
+        command = container.command + container.args
         return Writer(
             task.id,
             task.service_name,

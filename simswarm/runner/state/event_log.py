@@ -111,7 +111,8 @@ class Firing:
 
     def stop_waiting(self) -> None:
         """Record that the action was undone, so that it can no longer take effect."""
-        self.missed, self.pending = self._explain_missing_effect(), None
+        self.missed = self._explain_missing_effect()
+        self.pending = None
 
     def _explain_missing_effect(self) -> str:
         return self.missed or (self.pending() if self.pending else "")

@@ -54,7 +54,8 @@ def describe_first_difference(view: ClusterView, node: str) -> str:
     if tables is None:
         return "the node has no routing tables"
     own = _find_joined_networks(view, node, tables)
-    expected, found = set(_compute_expected_facts(view, own)), set(read_routing_facts(tables, node))
+    expected = set(_compute_expected_facts(view, own))
+    found = set(read_routing_facts(tables, node))
     return describe_differences(expected - found, found - expected, own)
 
 
@@ -140,7 +141,8 @@ def build_peer_fact(attachment: Attachment, node: str) -> Fact:
 
 def build_task_facts(task: Task, attachment: Attachment) -> Iterator[Fact]:
     """Yield the DNS names, backends and ports that route to a task on one network."""
-    network, address = attachment.network_id, get_ip_address(attachment)
+    network = attachment.network_id
+    address = get_ip_address(attachment)
     if virtual_ip := get_virtual_ip(task, network):
         yield Fact(BACKEND, network, virtual_ip, address)
     if attachment.name == INGRESS:

@@ -179,10 +179,12 @@ class GroundTruth:
     @property
     def leader(self) -> str:
         """The name of the running Raft leader with the highest term, or an empty string."""
-        leader, highest = "", -1
+        leader = ""
+        highest = -1
         for name, (role, term) in self.roles.items():
             if role == "leader" and term > highest and name not in self.down:
-                leader, highest = name, term
+                leader = name
+                highest = term
         return leader
 
     def claims_leadership(self, manager: str) -> bool:
@@ -310,7 +312,8 @@ class GroundTruth:
         self.gossip_members.pop(node, None)
 
     def _on_gossip_member(self, record: TraceRecord) -> None:
-        subject, state = record.get("subject", ""), record.get("to")
+        subject = record.get("subject", "")
+        state = record.get("to")
         self.gossip_members.setdefault(record.node, {})[subject] = state in ("alive", "suspect")
         self.gossip_deaths[subject] += 1 if state == "dead" else 0
 
@@ -368,14 +371,16 @@ class GroundTruth:
 
     def _adjust_healthy_container_count(self, container: Container, sign: int) -> None:
         if container.healthy:
-            service, place = container.service, (container.service, container.node)
+            service = container.service
+            place = (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
             is_serving = container.listening and container.is_bound
             self.serving[service] += sign if is_serving else 0
 
     def _on_raft_role_change(self, record: TraceRecord) -> None:
-        role, term = str(record.get("role", "")), int(record.get("term", 0))
+        role = str(record.get("role", ""))
+        term = int(record.get("term", 0))
         previous = self.roles.get(record.node)
         if previous is not None and previous[0] == "leader" and role != "leader":
             self._record_step_down(record.node, previous[1], record.t_ns)
@@ -400,7 +405,8 @@ class GroundTruth:
 
     def _on_raft_membership_change(self, record: TraceRecord) -> None:
         """Add a member to the Raft group, or remove one."""
-        raft_id, name = int(record.get("raft_id", 0)), str(record.get("subject", ""))
+        raft_id = int(record.get("raft_id", 0))
+        name = str(record.get("subject", ""))
         if record.get("action") == "remove":
             self.group.pop(raft_id, None)
         elif raft_id not in self.group:

@@ -91,7 +91,8 @@ class HealthCheckUse:
         check = UsedCheck(task.service_name, task.spec.container.image, health.test)
         if check not in self.used:
             self.used[check] = find_constant_result(health.test)
-        result, node = self.used[check], self._committed.nodes.get(task.node_id)
+        result = self.used[check]
+        node = self._committed.nodes.get(task.node_id)
         if result is not None and node is not None and node.node.description is not None:
             rules = get_version_rules(node.node.description.engine_version)
             first_probe = record.t_ns + predict_first_health_result(health, 0, rules)[0]

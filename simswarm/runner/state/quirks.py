@@ -10,7 +10,8 @@ class Quirk(Enum):
     """A surprising, but known behavior of Docker. The value is (effect, source)."""
 
     def __init__(self, effect: str, source: str) -> None:
-        self.effect, self.source = effect, source
+        self.effect = effect
+        self.source = source
 
     @property
     def label(self) -> str:

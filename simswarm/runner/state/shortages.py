@@ -132,7 +132,8 @@ def find_exhausted_network(view: ClusterView, task: Task) -> Network | None:
 
 def describe_state(view: ClusterView, task: Task, causes: Mapping[str, str]) -> str:
     """Describe a task's state: `has failed on w1 (task: non-zero exit (1))`."""
-    status, node = task.status, view.committed.node_name(task.node_id)
+    status = task.status
+    node = view.committed.node_name(task.node_id)
     why = status.error or causes.get(task.id, "")
     if status.state is TaskState.NEW and (network := find_exhausted_network(view, task)):
         why = f"network {network.spec.name} has no free address"

@@ -39,7 +39,8 @@ def awaits_network_name(view: ClusterView, task: Task) -> bool:
 
 def are_new_ports_hidden(view: ClusterView, service: ServiceFacts) -> bool:
     """Return True if a service has outdated tasks, which all differ only in placement and ports."""
-    spec, outdated = service.service.spec, find_outdated_tasks(view, service)
+    spec = service.service.spec
+    outdated = find_outdated_tasks(view, service)
     return bool(outdated) and all(
         task.spec != spec.task
         and task.spec == replace(spec.task, placement=task.spec.placement)

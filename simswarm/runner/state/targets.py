@@ -65,7 +65,8 @@ class Resolver:
 
     def _resolve_target(self, target: Target) -> Sequence[str]:
         view = self._view
-        managers, leader = view.members, view.truth.leader
+        managers = view.members
+        leader = view.truth.leader
         leader_first = sorted(managers, key=lambda name: name != leader)
         match target:
             case Named(name) if name in view.nodes:

@@ -32,7 +32,8 @@ class LazyMapping(Mapping[str, Any]):
     """A read-only mapping whose values are computed on access."""
 
     def __init__(self, names: Collection[str], get: Callable[[str], Any]) -> None:
-        self._names, self._get = names, get
+        self._names = names
+        self._get = get
 
     def __getitem__(self, name: str) -> Any:
         if name not in self._names:
@@ -66,7 +67,8 @@ def build_variables(view: ClusterView) -> Mapping[str, Any]:
 
 def build_engine_variables(view: ClusterView) -> Mapping[str, Any]:
     """Return the variables with the engines' count in place of each `services.NAME.running`."""
-    known, table = view.committed.services_by_name, {**_SERVICE, "running": _SERVICE["healthy"]}
+    known = view.committed.services_by_name
+    table = {**_SERVICE, "running": _SERVICE["healthy"]}
     services = LazyMapping(known, lambda name: _build_lazy_mapping(table, view, known[name]))
     return _build_lazy_mapping({**_ROOT, "services": lambda _view, _: services}, view)
 
@@ -226,10 +228,8 @@ def _get_dns_records(view: ClusterView, node: NodeFacts) -> Mapping[str, list[st
     tables = view.gossip_tables(node.node.name)
     if tables is None:
         return {}
-    discovery, networks = (
-        tables.discovery,
-        list(filter(tables.is_attached_to, view.committed.networks)),
-    )
+    discovery = tables.discovery
+    networks = list(filter(tables.is_attached_to, view.committed.networks))
     return OpenMapping(
         dict.fromkeys(name for id, name in discovery.names if id in networks),
         lambda name: sorted(address for id in networks for address in discovery.resolve(id, name)),

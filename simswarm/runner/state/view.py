@@ -185,7 +185,8 @@ class ClusterView:
 
     def network_copies(self, name: str) -> list[Network]:
         """Return the swarm networks that exist locally on a node, including stale removed ones."""
-        known, facts = self.committed, self.committed.find_node(name)
+        known = self.committed
+        facts = self.committed.find_node(name)
         host = self._world.hosts.get(name)
         if isinstance(host, Host) and isinstance(host.node, Node):
             facts = known.nodes.get(host.node.node_id)  # none if it is in another swarm by now
@@ -376,7 +377,8 @@ class ClusterView:
         A node is lost if its dockerd is down or paused, or if its heartbeats can't reach the
         leader. Swarm notices that only when they time out.
         """
-        truth, known = self.truth, self.committed.nodes
+        truth = self.truth
+        known = self.committed.nodes
         if not (self._world.has_network_faults or truth.down or truth.paused):
             return []
         members = self.members

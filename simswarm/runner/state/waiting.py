@@ -57,7 +57,8 @@ def compute_time_limit(world: World, services: Iterable[ServiceSpec]) -> Duratio
 
 def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
     """Estimate the maximum time that a service needs to stop and become ready again."""
-    task, mode = service.task, service.mode
+    task = service.task
+    mode = service.mode
     config = sketch_container(service)
     image = world.registry.get_container_behaviour(config)
     forecast = forecast_container(config, image)

@@ -233,15 +233,18 @@ def _find_stopping_tasks(view: ClusterView, tasks: Iterable[Task]) -> list[Task]
 
 
 def _describe_old_task(view: ClusterView, service: ServiceFacts, task: Task) -> str:
-    name, node = format_name(view, service, task), view.committed.node_name(task.node_id)
+    name = format_name(view, service, task)
+    node = view.committed.node_name(task.node_id)
     if fault := _describe_node_fault(view, task):
         return f"the old task of {name} on {node}, which {fault}"
     return f"the old task of {name}, which is still stopping on {node}"
 
 
 def _describe_task(view: ClusterView, service: ServiceFacts, task: Task) -> str:
-    name, node = format_name(view, service, task), view.committed.node_names.get(task.node_id, "")
-    state, container = task.status.state, view.truth.containers.get((node, task.id))
+    name = format_name(view, service, task)
+    node = view.committed.node_names.get(task.node_id, "")
+    state = task.status.state
+    container = view.truth.containers.get((node, task.id))
     if node and state <= TaskState.RUNNING and (fault := _describe_node_fault(view, task)):
         return f"{name} on {node}, which {fault}"
     if task.id in service.deleted_before_start:

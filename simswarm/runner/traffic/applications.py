@@ -29,7 +29,8 @@ class ServiceDirectory:
     """Looks up the services of a run for the simulated servers; implements `Directory`."""
 
     def __init__(self, view: ClusterView, inferred: InferenceResult) -> None:
-        self._view, self._inferred = view, inferred
+        self._view = view
+        self._inferred = inferred
         self._selectors = {
             serialize_target(flow.to): flow for flow in inferred.flows if flow.service is None
         }

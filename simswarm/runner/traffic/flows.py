@@ -113,7 +113,10 @@ class TrafficRunner:
         entropy: Entropy,
     ) -> None:
         """Prepare the flows. `names` are the names of `inferred.flows`, in the same order."""
-        self._world, self._view, self._inferred, self._entropy = world, view, inferred, entropy
+        self._world = world
+        self._view = view
+        self._inferred = inferred
+        self._entropy = entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
         self._directory = ServiceDirectory(view, inferred)
         self._has_simulated_servers = isinstance(world, SimulatedWorld)
@@ -203,7 +206,8 @@ class TrafficRunner:
         entropy: Entropy,
         on_break: Callable[[BrokenConnection], None] | None,
     ) -> Client:
-        flow, kept = state.flow, None if on_break is None else ConnectionPool(on_break)
+        flow = state.flow
+        kept = None if on_break is None else ConnectionPool(on_break)
         client = SimulatedClient(
             self.servers, entropy, flow.timeout, flow.size, kept, state.reached
         )
@@ -246,7 +250,8 @@ class TrafficRunner:
 
     def _send_request(self, state: FlowState) -> None:
         """Send a flow's next request, unless its client is missing or its service never existed."""
-        flow, now = state.flow, self._world.t
+        flow = state.flow
+        now = self._world.t
         self._world.env.call_in(flow.rate.interval, self._send_request, state)
         is_matched = self._choose_services(state) or flow.service is not None
         if state.service is None:
@@ -301,11 +306,13 @@ class TrafficRunner:
 
     def _build_request(self, state: FlowState) -> Request | None:
         """Build a flow's next request; return None if its client or proxy is unavailable."""
-        flow, view = state.flow, self._view
+        flow = state.flow
+        view = self._view
         front = state.service if flow.through is None else state.proxy
         if front is None or state.service is None:
             return None
-        networks, nodes = _get_service_networks(front), None
+        networks = _get_service_networks(front)
+        nodes = None
         if flow.source == OUTSIDE:
             nodes = None if flow.entry is None else self._resolver.nodes(flow.entry)
         elif flow.source in self._world.hosts:
@@ -321,7 +328,8 @@ class TrafficRunner:
             nodes = tuple(filter(view.truth.is_up, running))
         if flow.source != OUTSIDE and not nodes:
             return None
-        name, upstream = front.spec.name, ""
+        name = front.spec.name
+        upstream = ""
         if flow.through is not None:
             upstream = serialize_target(flow.to)
         elif flow.via not in BY_PORT:

@@ -62,7 +62,8 @@ class OutageDetector:
     """Detects the start and end of outages in one traffic flow."""
 
     def __init__(self, world: World, flow: str) -> None:
-        self._world, self._flow = world, flow
+        self._world = world
+        self._flow = flow
         self._under_way: OrderedDict[int, Instant] = OrderedDict()
         """The send times of in-flight requests, by request number, oldest first."""
         self._outage: _Outage | None = None
@@ -92,7 +93,8 @@ class OutageDetector:
 
     def _on_failure(self, sent: Instant, service: str, outcome: RequestOutcome) -> None:
         outage = self._outage = self._outage or _Outage(service, sent, sent)
-        outage.service, outage.failed = service, outage.failed + 1
+        outage.service = service
+        outage.failed = outage.failed + 1
         outage.first, outage.last = min(outage.first, sent), max(outage.last, sent)
         outage.forget_earlier_successes()
         origin = outcome.root_cause_outcome

@@ -41,7 +41,8 @@ class TaskDiscovery(NamedTuple):
 
     def list_poll_failures(self) -> list[str]:
         """Return, for each engine that may receive a poll, why it fails, or an empty string."""
-        view, socket_proxy = self.view, self.polling.socket_proxy
+        view = self.view
+        socket_proxy = self.polling.socket_proxy
         if self.polling.asks == "managers":
             return [_explain_unreachable_leader(view, self.node)]
         if socket_proxy is None:
@@ -83,7 +84,8 @@ class TaskDiscovery(NamedTuple):
         return network if found is None else found.spec.name
 
     def _classify(self, name: str, service: ServiceFacts) -> Backend:
-        spec, provider = service.service.spec, self.polling.provider
+        spec = service.service.spec
+        provider = self.polling.provider
         is_configured = provider is not None and provider.swarm == "enabled"
         if is_configured and name not in self.upstreams and not select_traefik_labels(spec.labels):
             return RoutedByName()  # Traefik's own calls, such as for authentication, use DNS.

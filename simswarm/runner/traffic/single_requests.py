@@ -67,7 +67,8 @@ class SingleRequests:
     ) -> None:
         """Send the request of an event. Its nodes and its sending task must exist."""
         delays = generate_backoff_timeouts(SYN_TIMEOUT)
-        entry, now = self.get_entry(action), self._world.now
+        entry = self.get_entry(action)
+        now = self._world.now
         request = _OpenRequest(on_outcome, action, entry, entropy, now, delays)
         if caller := self._find_caller(action):
             self._call(request, caller)
@@ -91,7 +92,8 @@ class SingleRequests:
 
     def _connect(self, request: _OpenRequest) -> None:
         """Hand the request to its entry node, or retry as TCP does while the node is cut off."""
-        action, env = request.action, self._world.env
+        action = request.action
+        env = self._world.env
         left = request.sent + action.timeout - self._world.now
         if left <= 0:
             cause = f"no packets pass between {action.source} and {action.node}"
@@ -119,7 +121,8 @@ class SingleRequests:
 
     def _build_request(self, node: str, number: int) -> Request:
         """Address the service that publishes the port, preferring a host-mode port of the node."""
-        entry, containers = (node,), self._view.truth.containers.values()
+        entry = (node,)
+        containers = self._view.truth.containers.values()
         local_services = {item.service for item in containers if item.node == node}
         publishers = [
             (name, port)

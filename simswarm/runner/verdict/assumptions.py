@@ -70,7 +70,8 @@ def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner)
     def entries(images: Iterable[str]) -> frozenset[str]:
         return frozenset(find_image_entries(set(images), scenario))
 
-    actions, last_starts = view.truth.image_actions, view.truth.started_last.items()
+    actions = view.truth.image_actions
+    last_starts = view.truth.started_last.items()
     unstarted = [
         task.spec.container.image
         for facts in view.committed.services.values()
@@ -217,11 +218,10 @@ def _find_data_assumptions(scenario: Scenario) -> list[Assumption]:
 
 
 def _list_assumed_data_facts(spec: ServiceSpec, scenario: Scenario) -> Iterator[Assumption]:
-    container, reason = spec.task.container, "as in the well-known image"
-    data, stated = (
-        find_service_data(spec.name, container, scenario),
-        scenario.image(container.image),
-    )
+    container = spec.task.container
+    reason = "as in the well-known image"
+    data = find_service_data(spec.name, container, scenario)
+    stated = scenario.image(container.image)
     name = find_matching_image_name(container.image, scenario.images)
     if data.directories and data.image.holds and stated.holds is None:
         yield Assumption(format_image_key(name, "holds"), data.image.holds, reason)

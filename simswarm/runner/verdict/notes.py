@@ -106,7 +106,8 @@ def report_memory_leaks(run: RunFacts) -> Iterator[Remark]:
     for node, host in run.world.hosts.items():
         if not isinstance(host, Host) or (kill := host.engine.memory.predict_kill()) is None:
             continue
-        config, seconds = kill.victim.config, (kill.at - run.world.origin) // SECOND
+        config = kill.victim.config
+        seconds = (kill.at - run.world.origin) // SECOND
         name = f"{config.service}.{config.slot or node}"
         cause = "at its memory limit" if kill.cause == "limit" else "when the node's memory is full"
         until = format_duration((seconds // 60 + 2) * 60 * SECOND)

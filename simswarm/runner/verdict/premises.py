@@ -73,13 +73,15 @@ def find_unintended_failures(
     # What an interrupted run has left undone is no reason to change the scenario.
     may_be_intended = not any(checker.interruption for checker in checkers)
     for failure in failures:
-        event, number = failure.event, failure.number
+        event = failure.event
+        number = failure.number
         is_allowed = failure.cause == "command" and (
             scenario.nemesis is not None
             or any(_has_checked_failure_response(checker, failure, trace) for checker in passed)
         )
         if not event.may_fail and not is_allowed:
-            name, message = format_event_name(event, number), failure.reason
+            name = format_event_name(event, number)
+            message = failure.reason
             if may_be_intended and _FOREIGN_TOKEN_ERROR in message:
                 message += f" ({JOIN_TOKEN_HINT})"
                 may_be_intended = False  # Later events fail because the node is missing.

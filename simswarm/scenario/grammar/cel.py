@@ -78,7 +78,9 @@ class _LeafExpression:
     """A single comparison or function call: a leaf in a condition's boolean expression tree."""
 
     def __init__(self, source: str, offset: int, paths: tuple[Path, ...]) -> None:
-        self.source, self.offset, self.paths = source, offset, paths
+        self.source = source
+        self.offset = offset
+        self.paths = paths
         normalized = _normalize_images(source)
         self._program = cel.compile(normalized)
         self._read = _find_paths(_tokenize(normalized))
@@ -129,7 +131,8 @@ class _LeafExpression:
     def _translate_error(self, text: str) -> Exception:
         if "Undefined variable or function" in text:
             name = text.split("'")[1] if "'" in text else "?"
-            message, hint = f"there is no function '{name}' in CEL", ""
+            message = f"there is no function '{name}' in CEL"
+            hint = ""
             place = max(self.source.find(name), 0)
             return invalid("E141", message, hint, offset=self.offset + place, length=len(name))
         message = "type mismatch: " + text.split(". ")[0].split(": ", 1)[-1]
@@ -309,7 +312,8 @@ def _find_paths(tokens: Sequence[Token]) -> list[Path]:
 
 
 def _parse_path(tokens: Sequence[Token], texts: list[str], index: int) -> Path:
-    parts, offsets = [tokens[index].text], [tokens[index].offset]
+    parts = [tokens[index].text]
+    offsets = [tokens[index].offset]
     is_open = False
     index += 1
     while index < len(tokens):

@@ -84,13 +84,15 @@ def _find_comparisons_of_variable(tokens: Sequence[Token], start: int) -> Iterat
 
 def _read_path(tokens: Sequence[Token], start: int) -> tuple[tuple[str, ...], int]:
     """Return the path of the variable at `start`, and the index of the token that follows it."""
-    parts, index = [tokens[start].text], start + 1
+    parts = [tokens[start].text]
+    index = start + 1
     while True:
         if tokens[index].text == "." and tokens[index + 2].text != "(":
             parts.append(tokens[index + 1].text)
             index += 2
         elif tokens[index].text == "[":
-            closing, key = _find_closing_bracket(tokens, index), tokens[index + 1]
+            closing = _find_closing_bracket(tokens, index)
+            key = tokens[index + 1]
             parts.append(key.text[1:-1] if key.kind == "text" and closing == index + 2 else "*")
             index = closing + 1
         else:

@@ -90,7 +90,8 @@ def parse_distribution(value: object) -> Distribution:
 def _parse_quantiles(value: Mapping[Any, Any]) -> Uniform | Quantiles:
     if set(value) != {"p50", "p99"}:
         raise invalid("E113", "a distribution is a duration, a range 2s..5s, or {p50: 2s, p99: 9s}")
-    p50, p99 = parse_duration_value(value["p50"]), parse_duration_value(value["p99"])
+    p50 = parse_duration_value(value["p50"])
+    p99 = parse_duration_value(value["p99"])
     if p50 > p99:
         raise invalid("E113", "p50 can't be longer than p99")
     # a logarithmic distribution needs two different quantiles above 0
@@ -168,7 +169,8 @@ class DistributionOrKeyword(CustomSyntax):
     """Annotation for a field that accepts a distribution of durations or a special keyword."""
 
     def __init__(self, word: str, meaning: str) -> None:
-        self._word, self._meaning = word, meaning
+        self._word = word
+        self._meaning = meaning
         schema = {"anyOf": [{"const": word, "description": meaning}, *_DISTRIBUTION["anyOf"]]}
         super().__init__(self._parse_duration_or_keyword, serialize_distribution, schema)
 
@@ -187,7 +189,8 @@ class DurationOrKeyword(CustomSyntax):
     """Annotation for a field that accepts a duration of at least `shortest`, or a keyword."""
 
     def __init__(self, *words: str, shortest: Duration) -> None:
-        self._words, self._shortest = words, shortest
+        self._words = words
+        self._shortest = shortest
         super().__init__(
             self._parse_duration_or_keyword,
             self._format_duration_or_keyword,

@@ -68,7 +68,9 @@ class CustomSyntax:
         write: Callable[[Any], Any] | None,
         schema: JsonSchema,
     ) -> None:
-        self._read, self._write, self._schema = read, write, schema
+        self._read = read
+        self._write = write
+        self._schema = schema
 
     def __get_pydantic_core_schema__(
         self, source: Any, handler: GetCoreSchemaHandler

@@ -156,7 +156,8 @@ def parse_memory(value: object) -> int:
 
 def parse_used_memory(value: object) -> int:
     """Parse an amount of memory, but refuse a small number whose unit was probably forgotten."""
-    size, text = parse_memory(value), get_source_text(value).strip()
+    size = parse_memory(value)
+    text = get_source_text(value).strip()
     if 0 < size < _MEBIBYTE and not text[-1].isalpha():
         hint = f"write {text}m for mebibytes, or {text}b if you mean bytes"
         raise invalid("E114", f"the amount of memory {text} has no unit", hint)

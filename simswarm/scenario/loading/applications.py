@@ -77,7 +77,8 @@ def lint_applications(reading: Reading) -> Iterator[Problem]:
     scenario = reading.scenario
     if reading.is_incomplete or not (scenario.traffic or scenario.applications):
         return
-    services, inferred = Services(scenario), infer_applications(scenario)
+    services = Services(scenario)
+    inferred = infer_applications(scenario)
     findings = (
         *_find_unreachable_calls(scenario, services),
         *_find_disconnected_proxies(inferred, services),
@@ -223,7 +224,8 @@ def _check_quorums(scenario: Scenario, services: Services) -> Iterator[_Applicat
     groups: dict[str, tuple[str, set[str]]] = {}
     """By member: the service whose `state` names it, and all members."""
     for name, application in scenario.applications.items():
-        state, path = application.state, ("applications", name, "state")
+        state = application.state
+        path = ("applications", name, "state")
         if name not in services.by_name or state in (None, "none", "volume"):
             continue
         members = [services.by_name[name]]

@@ -68,13 +68,17 @@ def _find_type_mismatch(
     token_kind: str | None
     match value:
         case bool():
-            token_kind, expected = "name", "true or false without quotes"
+            token_kind = "name"
+            expected = "true or false without quotes"
         case int() | float():
-            token_kind, expected = "number", "a number without quotes"
+            token_kind = "number"
+            expected = "a number without quotes"
         case str():
-            token_kind, expected = "text", "a string in quotes"
+            token_kind = "text"
+            expected = "a string in quotes"
         case list():
-            token_kind, expected = None, "a list, or use 'in' to look for an element"
+            token_kind = None
+            expected = "a list, or use 'in' to look for an element"
         case _:
             return None
     literal = comparison.literal

@@ -98,10 +98,8 @@ def _list_eligible_machines(spec: ServiceSpec, scenario: Scenario | None) -> Ite
     if scenario is None:
         yield Machine()
         return
-    constraints, nodes = (
-        parse_static_constraints(scenario, spec) or (),
-        build_scheduler_nodes(scenario.cluster),
-    )
+    constraints = parse_static_constraints(scenario, spec) or ()
+    nodes = build_scheduler_nodes(scenario.cluster)
     for node in [node for node in nodes if node_matches(constraints, node)] or nodes:
         if node.description is not None:
             yield Machine(node.description, Folders.of(node.name, scenario.cluster.folders))

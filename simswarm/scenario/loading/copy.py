@@ -11,7 +11,8 @@ from simswarm.scenario.loading.reading import Reading
 
 def find_copied_swarm_errors(reading: Reading) -> Iterator[Problem]:
     """Yield an error for each node or service in `copy` that doesn't exist at the start."""
-    scenario, copy = reading.scenario, reading.scenario.copy_of
+    scenario = reading.scenario
+    copy = reading.scenario.copy_of
     if copy is None or reading.is_incomplete:
         return
     if not scenario.cluster.formed:

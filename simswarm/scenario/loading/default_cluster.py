@@ -55,7 +55,8 @@ def choose_capacity(services: Sequence[ServiceSpec], configured: Cluster) -> lis
     services = list(_rewrite_constraints(services))
     if not any(map(_has_scheduling_requirements, services)):
         return []
-    cluster, settings = Cluster(), []
+    cluster = Cluster()
+    settings = []
     for role in NODE_COUNTS:
         for_names = _choose_node_count_for_hostnames(cluster, role, services)
         if for_names:

@@ -83,7 +83,8 @@ def _lint_unmounted_data(
     stack: LoadedStack, spec: ServiceSpec, data: ServiceData
 ) -> Iterator[Problem]:
     if data.mounted and data.unmounted:
-        directory, image = data.unmounted[0].path, spec.task.container.image
+        directory = data.unmounted[0].path
+        image = spec.task.container.image
         message = f"no volume of '{spec.name}' holds {directory}, where {image} stores its data"
         volume = find_mount_point(data.image, data.unmounted[0])
         hint = f"mount a volume at {volume}, or set the image's 'data' under 'images'"

@@ -70,7 +70,8 @@ ON_SWITCHES = filter_action_keys(lambda action: "switches" in action.involves)
 
 def lint_scenario(reading: Reading) -> Iterator[Problem]:
     """Yield all lint warnings for a scenario."""
-    scenario, problem = reading.scenario, reading.document.problem
+    scenario = reading.scenario
+    problem = reading.document.problem
     yield from _lint_cluster_and_times(reading)
     yield from _lint_unknown_names(reading)
     yield from _lint_unused_images(reading)
@@ -92,7 +93,8 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
         for spec in stack.services:
             path = stack.path(spec.name, "logging", "driver")
             yield from _lint_log_driver(scenario, spec, stack.document, path)
-            health, engine = spec.task.container.health, scenario.cluster.engine
+            health = spec.task.container.health
+            engine = scenario.cluster.engine
             if health and health.start_interval and not get_version_rules(engine).start_interval:
                 path = stack.path(spec.name, "healthcheck", "start_interval")
                 message = f"Docker Engine {engine} ignores 'start_interval'"
@@ -110,8 +112,11 @@ def lint_scenario(reading: Reading) -> Iterator[Problem]:
 
 
 def _lint_cluster_and_times(reading: Reading) -> Iterator[Problem]:
-    scenario, problem = reading.scenario, reading.document.problem
-    raft, managers, until = scenario.cluster.raft, scenario.cluster.managers, scenario.until
+    scenario = reading.scenario
+    problem = reading.document.problem
+    raft = scenario.cluster.raft
+    managers = scenario.cluster.managers
+    until = scenario.until
     timeout = raft.election_tick * raft.tick
     # A follower's timer starts at the last heartbeat, up to `heartbeat_tick` ticks before the
     # leader fails, and its first tick can follow that heartbeat at once.
@@ -144,7 +149,8 @@ def _lint_cluster_and_times(reading: Reading) -> Iterator[Problem]:
 
 
 def _lint_unknown_names(reading: Reading) -> Iterator[Problem]:
-    scenario, names = reading.scenario, collect_names(reading.scenario)
+    scenario = reading.scenario
+    names = collect_names(reading.scenario)
     switches = scenario.cluster.physical_network.switches
     known = {
         "node argument": (*names.nodes, *scenario.cluster.nodes_by_hostname),
@@ -242,7 +248,8 @@ def find_unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
 def lint_services(stack: LoadedStack) -> Iterator[Problem]:
     """Yield the warnings about a stack's services that don't depend on the cluster."""
     for spec in stack.services:
-        update, image = spec.update, spec.task.container.image
+        update = spec.update
+        image = spec.task.container.image
         if update and update.failure_action == FailureAction.ROLLBACK and update.monitor is None:
             path = stack.path(spec.name, "deploy", "update_config", "failure_action")
             message = f"'{spec.name}' rolls back, but new tasks are monitored for only 5s"
@@ -281,7 +288,8 @@ def _reads_standard_input(action: actions.Docker) -> bool:
 
 
 def _lint_event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Iterator[Problem]:
-    updated, drained = "", list[Node]()
+    updated = ""
+    drained = list[Node]()
     match event.action:
         case actions.Update(service=name) as update if update.image is not None or update.force:
             updated = name
@@ -331,7 +339,8 @@ def _lint_new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterat
 
     An invalid service causes only a warning, because the scenario may be testing the failure.
     """
-    problem, container = reading.document.problem, spec.task.container
+    problem = reading.document.problem
+    container = spec.task.container
     secrets, configs = (
         tuple(replace(reference, id=reference.name) for reference in references)
         for references in (container.secrets, container.configs)

@@ -364,8 +364,11 @@ class _Loader:
     ) -> None:
         self._allows_missing_files = allows_missing_files
         self._is_interactive = is_interactive
-        self._read_document, self._named, self._keep_secrets = document, named, keep_secrets
-        self._as_written, self._fill_variables = as_written, fill_variables
+        self._read_document = document
+        self._named = named
+        self._keep_secrets = keep_secrets
+        self._as_written = as_written
+        self._fill_variables = fill_variables
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
         """The names of the variables that come from files."""
@@ -394,7 +397,8 @@ class _Loader:
         is_locked = "x-assumed" in data
         assumes = (is_locked or data.get("cluster") is None) and "cluster" not in settings
         if is_locked and not all(path.startswith("events") for path in settings):
-            data, is_locked = without_assumed_settings(data), False
+            data = without_assumed_settings(data)
+            is_locked = False
         data = self._apply_overrides(data, settings)
         self._register_env_files(settings)
         if self._problems:
@@ -559,13 +563,15 @@ class _Loader:
             missing_files="any" if self._allows_missing_files else _get_missing_files(prepared),
         )
         stacks = StackReader(self._read_document, settings)
-        unread, prepared = prepared, stacks.load_referenced_files(prepared)
+        unread = prepared
+        prepared = stacks.load_referenced_files(prepared)
         if self._named.is_untrusted:
             environment = environment.assign_secret_placeholders(stacks.uses, self._named)
         else:
             environment = environment.reveal_required_values(stacks.uses)
         if not self._keep_secrets and environment.redact_secrets() != environment:
-            environment, with_real_values = environment.redact_secrets(), stacks.problems
+            environment = environment.redact_secrets()
+            with_real_values = stacks.problems
             stacks = StackReader(
                 self._read_document, settings._replace(variables=environment.values)
             )
@@ -665,7 +671,8 @@ class _Loader:
         # Report an unknown key at the grid's path, and any other error at its value.
         is_key = first.code == "E101"
         code = "E170" if is_key else first.code
-        message, place = f"{path}: {first.message}", where[:3] if is_key else where
+        message = f"{path}: {first.message}"
+        place = where[:3] if is_key else where
         return [self._read_document.problem(code, message, place, first.hint, key=is_key)]
 
 
@@ -728,7 +735,8 @@ def _expand_shorthands(data: dict[str, Any]) -> dict[str, Any]:
 def _expand_event(event: Any, ids: list[Any], machines: Sequence[object]) -> Any:
     if not isinstance(event, dict):
         return event
-    healed, removed = event.get("heal"), event.get("remove")
+    healed = event.get("heal")
+    removed = event.get("remove")
     if isinstance(healed, str) and healed in ids:
         return {**event, "heal": {"event": healed}}
     names = removed if isinstance(removed, list) else [removed]

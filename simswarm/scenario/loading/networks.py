@@ -123,7 +123,8 @@ def lint_networks(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
 
 def _lint_single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
     cluster = reading.scenario.cluster
-    network, managers = cluster.physical_network, cluster.manager_names
+    network = cluster.physical_network
+    managers = cluster.manager_names
     if cluster.topology is None and min(len(network.racks), len(managers)) < 2:
         return
     if find_topology_errors(reading, nodes):
@@ -131,7 +132,8 @@ def _lint_single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> It
     path: Path = ("cluster", "zones") if cluster.topology is None else TOPOLOGY
     rack = "rack" if cluster.topology and cluster.topology.racks else "zone"
     for broken in network.single_points_of_failure(managers):
-        part, hint = f"the link between {' and '.join(broken)}", "add a second route"
+        part = f"the link between {' and '.join(broken)}"
+        hint = "add a second route"
         if len(broken) == 1:
             part = f"the {rack if broken[0] in network.racks else 'switch'} {broken[0]}"
             if 2 * sum(network.places[name] == broken[0] for name in managers) >= len(managers):
@@ -153,7 +155,8 @@ def find_unknown_flow_target(scenario: Scenario, flow: Flow) -> str:
 
 
 def _lint_unreachable_flows(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
-    scenario, problem = reading.scenario, reading.document.problem
+    scenario = reading.scenario
+    problem = reading.document.problem
     changes = (actions.Deploy, actions.Update, actions.Docker)
     may_change = any(isinstance(event.action, changes) for event in scenario.events)
     services = {spec.name: spec for spec in scenario.services if spec.name != OUTSIDE}

@@ -151,7 +151,8 @@ def rewrite_machine_constraint(text: str) -> str:
 
 def copy_node_with_traits(node: Node, traits: Iterable[Constraint]) -> Node:
     """Return a copy of the node that satisfies the given constraints."""
-    spec, described = node.spec, node.description or NodeDescription()
+    spec = node.spec
+    described = node.description or NodeDescription()
     for trait in traits:
         pair = {trait.label: trait.value}
         match trait.subject:
@@ -220,7 +221,8 @@ def choose_traits(
 
 def _list_effective_constraints(spec: ServiceSpec) -> Constraints:
     """Return a service's constraints, and require a manager if the service works only there."""
-    constraints, container = parse(spec.task.placement.constraints), spec.task.container
+    constraints = parse(spec.task.placement.constraints)
+    container = spec.task.container
     has_role = any(constraint.subject is Subject.ROLE for constraint in constraints)
     needs_manager = find_known_image(container.image).needs_manager
     if constraints and not has_role and needs_manager and mounts_docker_socket(container):
@@ -344,10 +346,8 @@ def _compute_label_limits(services: Sequence[ServiceSpec]) -> dict[Constraint, i
     """
     limits: dict[Constraint, int] = {}
     for spec in services:
-        data, replicas = (
-            find_node_local_data(spec.task.container.mounts),
-            get_desired_task_count(spec.mode),
-        )
+        data = find_node_local_data(spec.task.container.mounts)
+        replicas = get_desired_task_count(spec.mode)
         for required in _list_label_constraints(spec):
             if required.label.lower() in ("node.hostname", "node.id"):
                 limits[required] = 1

@@ -65,7 +65,8 @@ class _PlacedService(NamedTuple):
 
 def lint_placement(reading: Reading) -> Iterator[Problem]:
     """Yield warnings for unsatisfiable constraints and insufficient node capacity."""
-    scenario, nodes = reading.scenario, build_scheduler_nodes(reading.scenario.cluster)
+    scenario = reading.scenario
+    nodes = build_scheduler_nodes(reading.scenario.cluster)
     known = [
         (stack, spec, constraints)
         for stack in reading.stacks
@@ -139,10 +140,8 @@ def find_unsatisfied_constraints(
     scenario: Scenario, spec: ServiceSpec
 ) -> Iterator[tuple[str, str]]:
     """Yield each constraint of a service that no node satisfies, with a hint."""
-    nodes, constraints = (
-        build_scheduler_nodes(scenario.cluster),
-        parse_static_constraints(scenario, spec) or (),
-    )
+    nodes = build_scheduler_nodes(scenario.cluster)
+    constraints = parse_static_constraints(scenario, spec) or ()
     for text, constraint in zip(spec.task.placement.constraints, constraints, strict=False):
         if not any(node_matches([constraint], node) for node in nodes):
             traits = choose_traits(scenario.cluster, [spec], spread=1)
@@ -325,7 +324,8 @@ def _check_total_capacity(
     size = sum(_get_capacity(node, key) for node in placed.nodes)
     if total <= size:
         return ""
-    reserved, available = _format_amount(key, total), _format_amount(key, size)
+    reserved = _format_amount(key, total)
+    available = _format_amount(key, size)
     return f"services reserve {reserved} on nodes with {available} in total"
 
 

@@ -172,7 +172,8 @@ def find_unknown_nodes(reading: Reading, may_join: Collection[str] = ()) -> Iter
     scenario = reading.scenario
     if reading.is_incomplete or scenario.hunt is not None:
         return  # a managers-only hunt has spare members, and checks its names itself
-    names, network = collect_names(scenario), scenario.cluster.physical_network
+    names = collect_names(scenario)
+    network = scenario.cluster.physical_network
     hostnames = scenario.cluster.nodes_by_hostname
     known: dict[NameKind, Sequence[str]] = {
         "target": (*names.nodes, *hostnames, *network.racks, *network.switches, *WORDS),
@@ -229,7 +230,8 @@ class _ReferenceChecker:
 
     def check_image_entries(self) -> None:
         """Report conflicting `images` entries whose names refer to the same image."""
-        images, spellings = self._reading.scenario.images, dict[str, str]()
+        images = self._reading.scenario.images
+        spellings = dict[str, str]()
         for name, behaviour in images.items():
             first = spellings.setdefault(normalize_image_reference(name), name)
             if images[first] != behaviour:
@@ -360,7 +362,8 @@ class _ReferenceChecker:
         if check.flow is None:
             return
         scenario = self._reading.scenario
-        flows, where = find_flows_to_service(scenario, None), (*path, "flow")
+        flows = find_flows_to_service(scenario, None)
+        where = (*path, "flow")
         if check.flow not in flows:
             hint = _suggest_flow(check.flow, flows)
             self._report_problem("E127", f"there is no flow '{check.flow}'", where, hint)
@@ -421,7 +424,8 @@ class _ReferenceChecker:
         Return None if the path is valid. Valid names that the sample doesn't list are added to it.
         """
         current: Any = self._sample
-        parts, root = variable.parts, variable.parts[0]
+        parts = variable.parts
+        root = variable.parts[0]
         for step, part in enumerate(parts):
             if not isinstance(current, dict):
                 return step, f"'{parts[step - 1]}' has no '{part}'", ""

@@ -188,7 +188,8 @@ def _read_with_client_version(
 ) -> LoadedStack:
     namespace = files.namespace
     report = _StackProblemCollector(sources, _choose_folder(files, namespace))
-    config, services = Config(version), tuple[ServiceSpec, ...]()
+    config = Config(version)
+    services = tuple[ServiceSpec, ...]()
     content: Mapping[str, Any] = {}
     unset: list[UnsetVariable] = []
     missing: list[MissingFile] = []
@@ -196,7 +197,8 @@ def _read_with_client_version(
     try:
         compose_files, locked = _extract_compose_files(sources)
         namespace = namespace or locked.namespace
-        named, folder = StackFiles(files, locked), _choose_folder(files, namespace)
+        named = StackFiles(files, locked)
+        folder = _choose_folder(files, namespace)
         variables = MeteredVariables(files.variables, named.budget)
         compose_files, unset = _use_placeholders(compose_files, version, files)
         if purpose == "deploy":
@@ -224,7 +226,8 @@ def _read_with_client_version(
         one_shot = one_shot and tuple(add_stack_prefix(namespace.name, key) for key in one_shot)
     for key, spec in zip(keys, services, strict=True):
         report.check_service(key, spec)
-    first, problems = sources[0], tuple(report.problems)
+    first = sources[0]
+    problems = tuple(report.problems)
     return LoadedStack(
         first.document,
         first.base,
@@ -340,7 +343,8 @@ class _StackProblemCollector:
     """Collector of the errors and warnings about one stack."""
 
     def __init__(self, sources: Sequence[Source], folder: str) -> None:
-        self._sources, self._folder = sources, folder
+        self._sources = sources
+        self._folder = folder
         self.problems: list[Problem] = []
         self.has_refusal = False
 

@@ -74,7 +74,9 @@ class StackReader:
 
     def __init__(self, document: Document, settings: Files) -> None:
         """Create a reader for the scenario `document`; `settings` controls how files are read."""
-        self._document, self._client, self._budget = document, settings.client, SizeBudget()
+        self._document = document
+        self._client = settings.client
+        self._budget = SizeBudget()
         self._settings = settings._replace(budget=self._budget)
         self._files: dict[str, StackDocument] = {}
         self._stdin: str | None = None
@@ -185,7 +187,8 @@ class StackReader:
         if isinstance(sources, Stack):
             return sources, self._hide_secrets(variables, ())
         uses = find_stack_variable_uses(sources) if variables.variables else []
-        own, known = self._hide_secrets(variables, uses), len(self.problems)
+        own = self._hide_secrets(variables, uses)
+        known = len(self.problems)
         stack = self._read_sources("", sources, purpose, own.values)
         problems = own.merge_problems(self.problems[known:], ())
         if self._settings.named.is_untrusted:

@@ -71,10 +71,12 @@ def _check_has_traffic(
     ]
     if check.flow is not None and not flows:
         return  # reported by references.py
-    needed, setting = "requests", ""
+    needed = "requests"
+    setting = ""
     if key == "broken_connections":
         flows = [flow for flow in flows if flow.connections == "kept"]
-        needed, setting = "persistent connections", ", connections: kept"
+        needed = "persistent connections"
+        setting = ", connections: kept"
     if not flows and check.flow is not None:
         hint = f"add `connections: kept` to the flow '{check.flow}'"
         yield "303", path, f"'{key}' needs {needed}", hint

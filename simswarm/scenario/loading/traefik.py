@@ -281,7 +281,8 @@ def _check_backend(
 
 
 def _check_labels(service: KnownService, polling: Polling) -> Iterator[TraefikMistake]:
-    name, spec = service.name, service.spec
+    name = service.name
+    spec = service.spec
     if not isinstance(polling.classify(spec), Discovered):
         return
     for label, valid in list_unknown_labels(polling.provider or Provider(), spec).items():
@@ -297,7 +298,8 @@ def _check_labels(service: KnownService, polling: Polling) -> Iterator[TraefikMi
 def _check_networks(
     service: KnownService, backend: Discovered, traefik: _Traefik, services: Services
 ) -> Iterator[TraefikMistake]:
-    name, proxy = service.name, traefik.service
+    name = service.name
+    proxy = traefik.service
     networks = list_task_networks(service)
     shared = [network for network in service.names if proxy is None or network in proxy.names]
     # With a URL, or on the host network, the service is reached at an address of another kind.

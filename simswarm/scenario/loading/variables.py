@@ -73,7 +73,8 @@ class Environment(NamedTuple):
         This applies to variables that look like secrets, but whose values Swarm itself interprets
         instead of passing them to a container. Passwords remain redacted.
         """
-        variables, remarks = dict(self.variables), []
+        variables = dict(self.variables)
+        remarks = []
         passed_on = {use.name for use in uses if use.is_passed_on}
         needed = {use.name: use.place for use in reversed(uses) if not use.is_passed_on}
         for name, variable in self.variables.items():

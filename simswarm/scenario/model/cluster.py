@@ -598,7 +598,8 @@ class Cluster(FrozenModel):
     def _build_node_description(self, name: str, settings: NodeSettings) -> NodeDescription:
         cpus = _first_not_none(settings.cpus, self.node.cpus, DEFAULT_CPUS)
         memory = _first_not_none(settings.memory, self.node.memory, DEFAULT_MEMORY)
-        platform, hostname = settings.platform or Platform(), settings.hostname or name
+        platform = settings.platform or Platform()
+        hostname = settings.hostname or name
         return NodeDescription(
             hostname=hostname,
             os=platform.os,

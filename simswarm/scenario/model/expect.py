@@ -408,7 +408,8 @@ def derive_expectation_names(expectations: Sequence[Expectation]) -> tuple[str, 
     taken = {expectation.name for expectation in expectations if expectation.name is not None}
     unique_names: list[str] = []
     for expectation, name in zip(expectations, precise, strict=True):
-        unique, number = name, 1
+        unique = name
+        number = 1
         while expectation.name is None and unique in taken:
             number += 1
             unique = f"{name} ({number})"
@@ -420,7 +421,8 @@ def derive_expectation_names(expectations: Sequence[Expectation]) -> tuple[str, 
 def _format_timing(expectation: Expectation) -> str:
     """Return a name suffix with the expectation's `after` or `during`, or "" if it has neither."""
     check = expectation.check
-    after, during = getattr(check, "after", None), getattr(check, "during", None)
+    after = getattr(check, "after", None)
+    during = getattr(check, "during", None)
     if after is not None:
         return f" after {serialize_moment(after)}"
     if during is None or expectation.kind == "at_end":

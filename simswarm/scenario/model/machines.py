@@ -63,7 +63,8 @@ def _parse_platform(value: object) -> Platform:
     text = get_source_text(value).lower()
     system, _, architecture = text.partition("/")
     if system not in SYSTEMS:
-        system, architecture = SYSTEMS[0], text
+        system = SYSTEMS[0]
+        architecture = text
     elif not architecture:
         return Platform(system)
     architecture = REPORTED_AS.get(architecture, architecture)

@@ -32,7 +32,8 @@ def find_constant_result(test: Sequence[str]) -> bool | None:
     exits: set[bool] = set()
     for operator, command in zip(parts[::2], parts[1::2], strict=True):
         skipped = results & {"&&": {False}, "||": {True}}.get(operator, set())
-        reaching, results = results - skipped, skipped
+        reaching = results - skipped
+        results = skipped
         if not reaching:
             continue
         match strip_system_directory(command.split()):

@@ -78,7 +78,8 @@ def locate_directory(
 
 def locate_mount(mount: Mount, shared: Sequence[str], path: str | None = None) -> Location | None:
     """Return the storage behind a mount, or behind a `path` in it; None if it can't keep data."""
-    options, local = dict(mount.options), find_node_local_data([mount])
+    options = dict(mount.options)
+    local = find_node_local_data([mount])
     below = "" if path is None else path.removeprefix(mount.target.rstrip("/"))
 
     def build_address(root: str) -> str:

@@ -174,7 +174,8 @@ def _is_variable_shared(variable: str, spec: ServiceSpec, services: Services) ->
 
 def find_shortest_path(graph: Mapping[str, Sequence[str]], start: str, end: str) -> list[str]:
     """Return a shortest path in a graph, with both ends; empty if there is none."""
-    paths, queue = {start: [start]}, [start]
+    paths = {start: [start]}
+    queue = [start]
     for node in queue:
         if node == end:
             return paths[node]
@@ -208,7 +209,8 @@ def _format_call(call: Call) -> str:
 
 class _ApplicationInferrer:
     def __init__(self, scenario: Scenario) -> None:
-        self._scenario, self._services = scenario, Services(scenario)
+        self._scenario = scenario
+        self._services = Services(scenario)
         self._applications = dict(scenario.applications)
         self._assumptions: list[Assumption] = []
         self._advice: list[Assumption] = []
@@ -227,7 +229,8 @@ class _ApplicationInferrer:
         for service in self._services:
             self._infer_persistent_state(service)
             self._infer_container_state(service)
-        flows, assumptions = tuple(self._flows), tuple(self._assumptions)
+        flows = tuple(self._flows)
+        assumptions = tuple(self._assumptions)
         return InferenceResult(
             self._applications, flows, assumptions, tuple(self._advice), self._services
         )
@@ -297,7 +300,8 @@ class _ApplicationInferrer:
             for name in call.names
             for callee in self._services.resolve_from_caller(name, service)
         ]
-        resolve, program = application.resolve, proxies.detect_proxy_program(service)
+        resolve = application.resolve
+        program = proxies.detect_proxy_program(service)
         services = self._services
         routed = [
             *behind,
@@ -423,7 +427,8 @@ class _ApplicationInferrer:
         self, graph: Graph, suggested: Mapping[str, Sequence[_CallEvidence]]
     ) -> list[KnownService]:
         """Sort services by their distance from the client-facing services in the call graph."""
-        known, order = self._services.by_name, dict[str, None]()
+        known = self._services.by_name
+        order = dict[str, None]()
         flows = sorted(self._flows, key=lambda flow: not flow.is_from_outside)
         starts = [name for flow in flows for name in self._list_entry_services(flow)]
         starts += [service.name for service in self._services if service.ports]

@@ -169,8 +169,10 @@ def describe_inferred_polling(
     poller: Poller, backends: Sequence[KnownService]
 ) -> Assumption | None:
     """Return the assumption about the settings that `resolve` omits, or None if there is none."""
-    polling, written = poller.configure(poller.service.spec), poller.written
-    provider, reasons = polling.provider, []
+    polling = poller.configure(poller.service.spec)
+    written = poller.written
+    provider = polling.provider
+    reasons = []
     if written.every is None:
         reasons.append("Traefik polls the list of tasks" if provider else "the default interval")
     if provider is not None and written.network is None:

@@ -67,7 +67,8 @@ class DataDirectory(Value, frozen=True):
 
     def has_same_files(self, other: DataDirectory) -> bool:
         """Return True if two directories within one scope refer to the same data."""
-        own, others = self.location.address, other.location.address
+        own = self.location.address
+        others = other.location.address
         return (
             own == others
             or (not self.is_exact and is_inside(others, own))
@@ -311,7 +312,8 @@ def _find_program_directories(
     for written in _list_data_paths(image, container):
         if not written.startswith("/") or "$" in written:
             continue  # Only the mounts show where such a directory is.
-        path, is_exclusive = posixpath.normpath(written), image.is_exclusive
+        path = posixpath.normpath(written)
+        is_exclusive = image.is_exclusive
         hostname = None
         if image.node_name:
             node, _, host = get_node_name_setting(image, container).partition("@")

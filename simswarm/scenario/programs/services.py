@@ -254,7 +254,8 @@ def _list_declared_dependencies(service: ServiceConfig) -> Iterator[tuple[str, s
 def _apply_update(spec: ServiceSpec, update: actions.Update) -> ServiceSpec:
     """Apply an update's image, command, variables, labels and memory limit."""
     old = spec.task.container
-    env, added_labels = update.env or {}, update.labels or {}
+    env = update.env or {}
+    added_labels = update.labels or {}
     kept = [entry for entry in old.env if entry.partition("=")[0] not in env]
     container = replace(
         old,

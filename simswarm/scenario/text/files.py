@@ -187,8 +187,10 @@ class NamedFiles:
                 A stack file among them may refer to further files.
         """
         self._allowed_names = allowed_names
-        self.folder, self._scenario = folder, scenario
-        self._confinement, self.search_paths = confinement, search_paths or {}
+        self.folder = folder
+        self._scenario = scenario
+        self._confinement = confinement
+        self.search_paths = search_paths or {}
         self.masked: dict[str, str] = {}
         """The real values of the placeholders that stand for secret variables in paths."""
         self.names: list[str] = []
@@ -332,7 +334,8 @@ def _explain_outside_project(path: FilePath, folder: FilePath, *, is_stack: bool
 
     Symbolic links are followed. A stack may be outside `folder` if its path shows that it is.
     """
-    real, home = path.resolve(), folder.resolve()
+    real = path.resolve()
+    home = folder.resolve()
     if not real.is_relative_to(home):
         seems_inside = FilePath(os.path.abspath(path)).is_relative_to(os.path.abspath(folder))
         if not is_stack or seems_inside or path.is_symlink():

@@ -64,6 +64,7 @@ def _resolve(keys: str, value: Any, origin: Path, folder: Path) -> Any:
 def _refuse_ambiguous_files(command: str, origin: Path, folder: Path) -> None:
     # A command isn't rewritten, because its text appears in the story and in the digest.
     for word in _WORD_SEPARATORS.split(command):
-        meant, read = origin / word, folder / word
+        meant = origin / word
+        read = folder / word
         if isfile(meant) and isfile(read) and not meant.samefile(read):
             raise SettingPathError(f"'{word}' may be {meant} or {read}", "use an absolute path")

@@ -33,7 +33,9 @@ class SettingPathError(ValueError):
 
     def __init__(self, message: str, hint: str = "", where: Path = ()) -> None:
         super().__init__(message)
-        self.message, self.hint, self.where = message, hint, where
+        self.message = message
+        self.hint = hint
+        self.where = where
 
 
 class FlagValue(Value, frozen=True):

@@ -46,14 +46,18 @@ class Translator:
     """
 
     def __init__(self, document: Document, base: Path, model: type[BaseModel], data: Any) -> None:
-        self._document, self._base, self._model, self._data = document, base, model, data
+        self._document = document
+        self._base = base
+        self._model = model
+        self._data = data
 
     def problems(self, error: ValidationError) -> list[Problem]:
         """Convert all validation errors to problems with source positions."""
         return [self._translate_error(details) for details in error.errors(include_url=False)]
 
     def _translate_error(self, details: ErrorDetails) -> Problem:
-        kind, loc = details["type"], details["loc"]
+        kind = details["type"]
+        loc = details["loc"]
         context: dict[str, Any] = details.get("ctx", {})
         if re.fullmatch(r"[EW]\d{3}", kind):
             place = self._locate_custom_error(loc, context)
@@ -68,7 +72,8 @@ class Translator:
         code, message, hint = self._describe_invalid_value(kind, context, details["input"])
         if loc == ("simswarm",):
             message = f"version {describe_value(details['input'])} of the format is not supported"
-            code, hint = "E004", "the only supported version is 1; write `simswarm: 1`"
+            code = "E004"
+            hint = "the only supported version is 1; write `simswarm: 1`"
         return self._document.problem(code, message, self._locate_value(loc), hint)
 
     def _locate_value(self, loc: tuple[int | str, ...], *, key: bool = False) -> Place:

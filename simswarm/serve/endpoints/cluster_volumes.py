@@ -46,7 +46,8 @@ async def _fetch_cluster_volumes(request: ApiRequest) -> tuple[Volume, ...]:
 def _cluster_volume_to_json(request: ApiRequest, volume: Volume) -> JsonObject:
     data = volume_to_json(volume)
     data["ClusterVolume"] |= request.metadata(volume)
-    spec, sent_spec = data["ClusterVolume"]["Spec"], request.state.extras.get(volume.id)
+    spec = data["ClusterVolume"]["Spec"]
+    sent_spec = request.state.extras.get(volume.id)
     if sent_spec is not None:
         # The model has no file system settings, and doesn't distinguish empty from absent fields.
         spec["AccessMode"] |= {
@@ -95,7 +96,8 @@ def _parse_access_mode(mode: JsonObject | None) -> AccessMode | None:
 
 def _parse_volume_spec(body: JsonObject) -> VolumeSpec:
     spec = body["ClusterVolumeSpec"]
-    topology, capacity = spec.get("AccessibilityRequirements", {}), spec.get("CapacityRange", {})
+    topology = spec.get("AccessibilityRequirements", {})
+    capacity = spec.get("CapacityRange", {})
     return VolumeSpec(
         body.get("Name", ""),
         Driver(body.get("Driver", ""), labels(body["DriverOpts"])),

@@ -145,7 +145,8 @@ def _find_published_ports(request: ApiRequest, container: LocalContainer) -> lis
 
 def build_container_summary(request: ApiRequest, container: LocalContainer) -> JsonObject:
     """Convert a container to an entry of the `GET /containers/json` response."""
-    state, config = container.state, container.state.config
+    state = container.state
+    config = container.state.config
     probes = _get_current_health_probes(request, container)
     words = (f"'{word}'" if " " in word else word for word in config.command + config.args)
     return {
@@ -200,8 +201,10 @@ def build_container_details(request: ApiRequest, container: LocalContainer) -> J
     def timestamp(at: Instant | None) -> str:
         return NEVER if at is None else request.timestamp(request.host.wall(at))
 
-    state, config = container.state, container.state.config
-    words, directory = config.command + config.args, f"/var/lib/docker/containers/{state.id}"
+    state = container.state
+    config = container.state.config
+    words = config.command + config.args
+    directory = f"/var/lib/docker/containers/{state.id}"
     return {
         "Id": state.id,
         "Created": timestamp(container.created),
@@ -287,7 +290,8 @@ def build_container_stats(request: ApiRequest, container: LocalContainer) -> Jso
 
 
 def _build_host_config(request: ApiRequest, container: LocalContainer) -> JsonObject:
-    config, task = container.state.config, find_container_task(request, container)
+    config = container.state.config
+    task = find_container_task(request, container)
     options = config.options
     driver = "" if task is None else task.log_driver
     mounts = [mount_to_json(mount) for mount in (task.spec.container.mounts if task else ())]

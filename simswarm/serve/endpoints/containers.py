@@ -98,7 +98,8 @@ def _build_filters(request: ApiRequest) -> Mapping[str, FilterPredicate]:
 
 async def _list_containers(request: ApiRequest) -> object:
     tests = _build_filters(request)
-    filters, limit = request.filters((*tests, "publish", "expose")), request.count("limit") or None
+    filters = request.filters((*tests, "publish", "expose"))
+    limit = request.count("limit") or None
     for key, value in filters:
         if key not in tests:
             raise NotSimulatedError(f"the filter '{key}' for containers")
@@ -143,7 +144,8 @@ async def _list_processes(request: ApiRequest) -> JsonObject:
 async def _stream_stats(request: ApiRequest) -> Response:
     """Stream a container's statistics: its limits, and a resource usage of zero."""
     container = find_container(request, request.ref)
-    state, usage = container.state, build_container_stats(request, container)
+    state = container.state
+    usage = build_container_stats(request, container)
 
     async def samples() -> AsyncGenerator[bytes, None]:
         while True:
@@ -178,8 +180,11 @@ def _parse_mounts(host_config: JsonObject) -> tuple[ContainerMount, ...]:
 
 
 async def _create_container(request: ApiRequest) -> Response:
-    body, daemon = request.body("request.ContainerConfig"), request.daemon
-    id, image, host_config = daemon.generate_id(), body["Image"], body["HostConfig"]
+    body = request.body("request.ContainerConfig")
+    daemon = request.daemon
+    id = daemon.generate_id()
+    image = body["Image"]
+    host_config = body["HostConfig"]
     name = request.query("name").removeprefix("/") or f"container_{id[:8]}"
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name):
         allowed = "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
@@ -212,7 +217,8 @@ async def _create_container(request: ApiRequest) -> Response:
     behaviour = world.images.of(version.name)
     state = Container(id, behaviour.complete(config), behaviour, version)
     container = LocalContainer(state, request.now, {}, mode, host_config["AutoRemove"])
-    container.settings, container.stdin_once = host_config, body["StdinOnce"]
+    container.settings = host_config
+    container.stdin_once = body["StdinOnce"]
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
     daemon.containers[id] = container
     daemon.report("create", state, request.wall)
@@ -268,7 +274,8 @@ def run_in_background(command: Coroutine[None, None, None]) -> None:
 async def _run_container_command(
     request: ApiRequest, container: LocalContainer, shell: Shell
 ) -> None:
-    state, session = container.state, request.session
+    state = container.state
+    session = request.session
     process = shell.run(state.config.command + state.config.args)
     try:
         while state.running:
@@ -314,7 +321,8 @@ async def _terminate_container(
     is_stop: bool = False,
 ) -> None:
     """Terminate a running container with an exit code, optionally as the result of a signal."""
-    state, config = container.state, container.state.config
+    state = container.state
+    config = container.state.config
     if not state.running:
         return
     if config.task:
@@ -360,7 +368,8 @@ async def _stop_container(request: ApiRequest) -> Response:
 async def _restart_container(request: ApiRequest) -> Response:
     """Restart a container. A task's container is only stopped, and Swarm replaces it."""
     container = find_container(request, request.ref)
-    auto_remove, container.auto_remove = container.auto_remove, False
+    auto_remove = container.auto_remove
+    container.auto_remove = False
     await _terminate_container(request, container, 0, signal=15, is_stop=True)
     container.auto_remove = auto_remove
     if not container.state.config.task:
@@ -390,7 +399,8 @@ async def _remove_container(request: ApiRequest) -> Response:
 
 
 async def _prune_containers(request: ApiRequest) -> JsonObject:
-    filters, deleted = request.filters(("label", "label!", "until")), []
+    filters = request.filters(("label", "label!", "until"))
+    deleted = []
     until = parse_until_filter(request, filters)
     for id, container in list(request.daemon.containers.items()):
         state = container.state
@@ -404,7 +414,8 @@ async def _prune_containers(request: ApiRequest) -> JsonObject:
 
 
 async def _wait_for_container(request: ApiRequest) -> Response:
-    container, condition = find_container(request, request.ref), request.query("condition")
+    container = find_container(request, request.ref)
+    condition = request.query("condition")
     last_exit = container.state.ended
     if request.api.newest >= 42 and condition not in ("", "not-running", "next-exit", "removed"):
         raise ApiError(400, f'invalid condition: "{condition}"')

@@ -22,7 +22,8 @@ from simswarm.swarm.wire.events import FollowEvents
 async def _get_events(request: ApiRequest) -> Response:
     period = FollowEvents(request.parse_timestamp("since"), request.parse_timestamp("until"))
     if period.until is not None and period.until < (period.since or 0):
-        since, until = request.query("since"), request.query("until")
+        since = request.query("since")
+        until = request.query("until")
         raise ApiError(400, f"`since` time ({since}) cannot be after `until` time ({until})")
     filters = request.filters(None)
     return Stream(_stream_events(request, period, filters), "application/json")
@@ -36,7 +37,8 @@ def _update_all_health_probes(request: ApiRequest) -> None:
 
 async def _stream_events(request: ApiRequest, period: FollowEvents, filters: Filters) -> Chunks:
     """Yield the swarm and local events in `period`, which is given in client timestamps."""
-    daemon, node = request.daemon, request.node
+    daemon = request.daemon
+    node = request.node
     _update_all_health_probes(request)
     serial, commits = (daemon.serial, node.events.commits) if period == FollowEvents() else (0, 0)
     times = range(period.since or 0, 2**64 if period.until is None else period.until + 1)
@@ -47,7 +49,8 @@ async def _stream_events(request: ApiRequest, period: FollowEvents, filters: Fil
         local = [pair for pair in (*daemon.events, *daemon.probe_events) if pair[0] > serial]
         new = [swarm_event_to_json(event) for event in node.events.list_events_after(commits)]
         new += [event for _, event in sorted(local)]
-        serial, commits = daemon.serial, node.events.commits
+        serial = daemon.serial
+        commits = node.events.commits
         for event in sorted(new, key=lambda event: event["timeNano"]):
             at = request.to_client_time(event["timeNano"])
             if at in times and matches_filters(event, filters):

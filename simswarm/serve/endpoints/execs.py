@@ -23,10 +23,12 @@ CANNOT_EXECUTE = 126
 
 
 async def _create_exec(request: ApiRequest) -> Response:
-    body, execs = request.body("request.ExecConfig"), request.daemon.execs
+    body = request.body("request.ExecConfig")
+    execs = request.daemon.execs
     if not body["Cmd"]:
         raise ApiError(400, "No exec command specified")
-    container, id = find_running_container(request, request.ref), request.daemon.generate_id()
+    container = find_running_container(request, request.ref)
+    id = request.daemon.generate_id()
     execs[id] = body | {"ContainerID": container.state.id, "Running": False, "ExitCode": None}
     request.daemon.emit_exec_event("create", container.state, request.wall, id, body["Cmd"])
     if len(execs) > MAX_STORED_EXECS:
@@ -59,7 +61,8 @@ async def _resize_exec_tty(request: ApiRequest) -> None:
 
 
 async def _start_exec(request: ApiRequest) -> Response:
-    body, instance = request.body("request.ExecStartCheck"), _find_exec(request)
+    body = request.body("request.ExecStartCheck")
+    instance = _find_exec(request)
     container = find_running_container(request, instance["ContainerID"])
     if instance["Running"] or instance["ExitCode"] is not None:
         raise ApiError(409, f"Error: Exec command {request.ref} has already run")
@@ -97,7 +100,9 @@ async def _run_exec_command(
 ) -> Chunks:
     """Run the command of an exec instance, yield its output, and record its exit code."""
     wait = request.session.sleep if is_detached else request.session.wait
-    code, tty, process = KILLED, instance["Tty"], shell.run(instance["Cmd"])
+    code = KILLED
+    tty = instance["Tty"]
+    process = shell.run(instance["Cmd"])
     try:
         while (
             instance["Cmd"] == ["cat"]

@@ -188,7 +188,8 @@ async def _list_images(request: ApiRequest) -> list[JsonObject]:
 
 
 async def _inspect_image(request: ApiRequest) -> JsonObject:
-    image, version = _get_image_store(request).find(request.ref), request.api.requested
+    image = _get_image_store(request).find(request.ref)
+    version = request.api.requested
     if image is None:
         prefix = f"no such image: {request.ref}: " if version < 42 else ""
         raise ApiError(404, f"{prefix}No such image: {normalize_image_reference(request.ref)}")
@@ -232,7 +233,8 @@ def get_or_pull_image(request: ApiRequest, name: str) -> Image:
 async def _pull_image(request: ApiRequest) -> Response:
     if request.query("fromSrc"):
         raise NotSimulatedError("importing images")
-    name, tag = request.query("fromImage"), request.query("tag")
+    name = request.query("fromImage")
+    tag = request.query("tag")
     _check_image_name(name)
     if tag:
         name = f"{repository(name)}{'@' if ':' in tag else ':'}{tag}"
@@ -282,7 +284,8 @@ async def _inspect_distribution(request: ApiRequest) -> JsonObject:
 
 
 async def _tag_image(request: ApiRequest) -> Response:
-    name, tag = request.query("repo"), request.query("tag")
+    name = request.query("repo")
+    tag = request.query("tag")
     _check_image_name(name)
     if "@" in name:
         raise ApiError(400, "cannot import digest reference")

@@ -40,7 +40,8 @@ def _parse_log_options(request: SwarmRequest, *, is_swarm_log: bool) -> LogOptio
     since = request.parse_timestamp(
         "since", "could not parse since timestamp: " if is_swarm_log else ""
     )
-    text, tail = request.query("tail"), request.count("tail")
+    text = request.query("tail")
+    tail = request.count("tail")
     if is_swarm_log and tail is None and text not in ("", "all"):
         if text.startswith("-") and text[1:].isdecimal():
             raise ApiError(500, "negative tail values not supported")
@@ -70,7 +71,8 @@ async def _get_service_logs(request: SwarmRequest) -> Response:
 
 
 async def _get_task_logs(request: SwarmRequest) -> Response:
-    options, task = _parse_log_options(request, is_swarm_log=True), await find_task(request)
+    options = _parse_log_options(request, is_swarm_log=True)
+    task = await find_task(request)
     subscription = SubscribeLogs(LogSelector(tasks=(task.id,)), options)
     return _build_swarm_log_response(request, subscription, task.spec)
 
@@ -85,7 +87,8 @@ def _build_swarm_log_response(
 async def _stream_swarm_logs(
     request: SwarmRequest, subscription: SubscribeLogs, spec: TaskSpec
 ) -> Chunks:
-    tty, follows = spec.container.options.tty, subscription.options.follow
+    tty = spec.container.options.tty
+    follows = subscription.options.follow
     parts = request.follow(subscription, is_endless=follows)
     async with aclosing(parts):
         async for part in parts:

@@ -102,7 +102,8 @@ async def list_visible_networks(
     networks are included, because a worker can attach a container to a network that it has not
     joined yet. A removed network stays listed until the node's last task on it has stopped.
     """
-    store, containers = request.store, request.daemon.containers.values()
+    store = request.store
+    containers = request.daemon.containers.values()
     used = {item.id for container in containers for item in container.connected}
     networks = [
         item for item in (store.find(Network) if store else ()) if to_attach or item.id in used
@@ -210,7 +211,8 @@ def host_ports(task: Task | None) -> list[Port]:
 
 def get_endpoints(request: ApiRequest, container: LocalContainer) -> dict[str, JsonObject]:
     """Return a container's endpoints by network name."""
-    task, endpoints = find_container_task(request, container), {}
+    task = find_container_task(request, container)
+    endpoints = {}
     if task is not None and not task.networks and not container.endpoints:
         connect(request, container, get_local_networks(request)[0], {})
     for attachment in () if task is None else task.networks:
@@ -257,7 +259,8 @@ def connect(
     taken = {other.endpoints.get(network["Name"], {}).get("IPAddress") for other in others}
     address = gateway = ""
     for config in network["IPAM"]["Config"] or ():
-        subnet, is_local = ip_network(config["Subnet"], strict=False), network["Scope"] == "local"
+        subnet = ip_network(config["Subnet"], strict=False)
+        is_local = network["Scope"] == "local"
         last = subnet.num_addresses - 2
         numbers = range(2, last + 1) if is_local else range(last - 1, 1, -1)
         free = next(
@@ -287,7 +290,8 @@ def _find_load_balancer_addresses(request: ApiRequest) -> dict[str, str]:
 
 def is_gateway_in_use(request: ApiRequest) -> bool:
     """Return True if the ingress network or a container on an overlay uses `docker_gwbridge`."""
-    store, containers = request.store, request.daemon.containers.values()
+    store = request.store
+    containers = request.daemon.containers.values()
     networks = (
         [store.get(Network, id) for id in _find_load_balancer_addresses(request)] if store else []
     )
@@ -323,7 +327,9 @@ def _build_connected_container_json(name: str, endpoint: JsonObject) -> JsonObje
 
 def inspect_network(request: ApiRequest, network: JsonObject, *, verbose: bool) -> JsonObject:
     """Return a network's JSON with its local containers, peers and, if `verbose`, services."""
-    id, name, store = network["Id"], network["Name"], request.store
+    id = network["Id"]
+    name = network["Name"]
+    store = request.store
     members = find_connected_containers(request, network)
     balancer_address = _find_load_balancer_addresses(request).get(id)
     if name == GATEWAY_BRIDGE and _find_load_balancer_addresses(request):

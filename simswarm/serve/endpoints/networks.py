@@ -82,7 +82,8 @@ async def _inspect_network(request: ApiRequest) -> JsonObject:
 
 def parse_network_spec(body: JsonObject) -> NetworkSpec:
     """Convert a decoded `NetworkCreateRequest` to a `NetworkSpec`."""
-    plan, source = None, body["ConfigFrom"]["Network"]
+    plan = None
+    source = body["ConfigFrom"]["Network"]
     if (ipam := body.get("IPAM")) is not None:
         subnets = tuple(
             Subnet(item["Subnet"], item.get("IPRange", ""), item.get("Gateway", ""))
@@ -103,7 +104,8 @@ def parse_network_spec(body: JsonObject) -> NetworkSpec:
 
 
 def _check_network_name(request: ApiRequest, body: JsonObject, existing: list[JsonObject]) -> None:
-    name, is_old = body["Name"], request.api.newest < 44
+    name = body["Name"]
+    is_old = request.api.newest < 44
     taken = ApiError(409, f"network with name {name} already exists")
     if name in views.PREDEFINED and is_old:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be created")
@@ -124,7 +126,8 @@ def _check_network_name(request: ApiRequest, body: JsonObject, existing: list[Js
 
 async def _create_network(request: ApiRequest) -> Response:
     body = request.body("request.NetworkCreateRequest")
-    driver, existing = body["Driver"], await views.list_visible_networks(request)
+    driver = body["Driver"]
+    existing = await views.list_visible_networks(request)
     _check_network_name(request, body, existing)
     if request.api.requested < 48:
         body.pop("EnableIPv4", None)
@@ -205,7 +208,8 @@ def _collect_subnets(networks: list[JsonObject]) -> list[IPv4Network]:
 
 
 async def _delete_network(request: ApiRequest, network: JsonObject) -> None:
-    name, id = network["Name"], network["Id"]
+    name = network["Name"]
+    id = network["Id"]
     if name in views.PREDEFINED:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be removed")
     containers = request.daemon.containers.values()
@@ -243,7 +247,8 @@ def _parse_filter_timestamp(text: str) -> Instant:
 
 
 async def _prune_networks(request: ApiRequest) -> JsonObject:
-    filters, deleted = request.filters(_PRUNE_FILTERS), []
+    filters = request.filters(_PRUNE_FILTERS)
+    deleted = []
     for network in apply_filters(
         await views.list_visible_networks(request), filters, _PRUNE_FILTERS
     ):

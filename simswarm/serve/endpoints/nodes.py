@@ -65,7 +65,8 @@ async def _inspect_node(request: SwarmRequest) -> JsonObject:
 
 
 async def _update_node(request: SwarmRequest) -> None:
-    body, version = request.body("swarm.NodeSpec"), request.parse_object_version("node")
+    body = request.body("swarm.NodeSpec")
+    version = request.parse_object_version("node")
     request.require_manager()
     role = read_enum_field(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
     spec = NodeSpec(

@@ -84,7 +84,8 @@ async def _create_secret_or_config(kind: SecretOrConfigKind, request: SwarmReque
 
 
 async def _update_secret_or_config(kind: SecretOrConfigKind, request: SwarmRequest) -> None:
-    spec, version = _parse_secret_or_config_spec(kind, request), request.parse_object_version(kind)
+    spec = _parse_secret_or_config_spec(kind, request)
+    version = request.parse_object_version(kind)
     item = resolve(kind, request.ref, await _fetch_secrets_or_configs(kind, request))
     if spec.data != item.spec.data:
         spec = replace(spec, data=request.mask_payload(spec.data))

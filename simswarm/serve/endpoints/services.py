@@ -124,7 +124,8 @@ async def _prepare_service_spec(
     """
     request.require_manager()
     body |= drop_unsupported_fields(body, request.api)
-    task, warnings = body["TaskTemplate"], []
+    task = body["TaskTemplate"]
+    warnings = []
     for reference in task.get("Networks", body.get("Networks", ())):
         reference["Target"] = await _resolve_network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
@@ -169,7 +170,8 @@ async def _create_service(request: SwarmRequest) -> Response:
 
 
 async def _update_service(request: SwarmRequest) -> JsonObject:
-    body, version = request.body("swarm.ServiceSpec"), request.parse_object_version("service")
+    body = request.body("swarm.ServiceSpec")
+    version = request.parse_object_version("service")
     spec, warnings = await _prepare_service_spec(request, body)
     service = await find_service(request, request.ref)
     if request.query("registryAuthFrom") not in ("", "spec", "previous-spec"):

@@ -237,7 +237,8 @@ async def inject_event(session: Session, event: Event) -> list[str]:
     Raises:
         ApiError: The event has had no effect, or one of its commands has failed.
     """
-    executor, first = session.runner.simulation.actions, session.recorder.event_count
+    executor = session.runner.simulation.actions
+    first = session.recorder.event_count
     executor.warnings.clear()
     if event.after is None and event.when is None:
         session.inject(event, event.at)
@@ -262,7 +263,8 @@ async def inject_event(session: Session, event: Event) -> list[str]:
 
 
 async def _inject_request_body(request: ApiRequest) -> JsonObject:
-    session, body = request.session, _parse_body(request, "{crash: leader, for: 30s}")
+    session = request.session
+    body = _parse_body(request, "{crash: leader, for: 30s}")
     warnings = await inject_event(session, parse_event(session, body))
     return await _get_simulation_status(request) | {"warnings": warnings}
 
@@ -287,7 +289,8 @@ async def _list_api_requests(request: ApiRequest) -> object:
 
 
 async def _stream_trace(request: ApiRequest) -> Response:
-    kinds, node = match_kinds(request.query("kind") or "*"), request.query("node")
+    kinds = match_kinds(request.query("kind") or "*")
+    node = request.query("node")
     last = request.http.headers.get("last-event-id", "")
     follows = not request.query("follow") or request.parse_bool("follow")
 

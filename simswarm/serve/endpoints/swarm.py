@@ -62,7 +62,8 @@ async def swarm_info(request: ApiRequest) -> JsonObject:
     end = end if request.may_take_time else 0
     while (agent := request.node.agent) and not agent.was_registered and request.session.now < end:
         await request.session.simulate_latency(WATCH_DELAY)
-    node, engines = request.node, request.engines
+    node = request.node
+    engines = request.engines
     local_info = node.lifecycle.info
     managers = [
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
@@ -96,7 +97,8 @@ async def _fetch_cluster(request: ApiRequest) -> Cluster:
 
 
 def _build_cluster_json(request: ApiRequest, cluster: Cluster) -> JsonObject:
-    root, spec = cluster.root_ca, cluster_spec_to_json(cluster.spec)
+    root = cluster.root_ca
+    spec = cluster_spec_to_json(cluster.spec)
     assert root is not None, "expected the swarm to have a root CA"
     extras = request.engines.state.extras.get(cluster.id, {})
     raft = request.host.config.raft
@@ -130,7 +132,8 @@ def _merge_cluster_spec(base: ClusterSpec, body: JsonObject) -> ClusterSpec:
     """Return a copy of `base` that is updated with the settings in a request body."""
     if body.get("Name", base.name) != base.name:
         raise ApiError(400, f'swarm spec must be named "{base.name}"')
-    raft, authority = body["Raft"], body["CAConfig"]
+    raft = body["Raft"]
+    authority = body["CAConfig"]
     for item in authority.get("ExternalCAs", ()):
         if item["Protocol"].lower() != "cfssl":
             raise ApiError(400, f'invalid protocol: "{item["Protocol"]}"')
@@ -162,7 +165,8 @@ def _extract_unsimulated_settings(body: JsonObject) -> JsonObject:
 
 
 async def _update_swarm(request: ApiRequest) -> None:
-    body, version = request.body("swarm.Spec"), request.parse_object_version("swarm")
+    body = request.body("swarm.Spec")
+    version = request.parse_object_version("swarm")
     rotate = tuple(
         secret
         for key, secret in _ROTATIONS.items()
@@ -233,7 +237,8 @@ async def _init_swarm(request: ApiRequest) -> str:
     if "ForceNewCluster" in body and (request.node.agent or request.node.lifecycle.idle):
         return await _force_new_cluster(request, body)
     _check_not_in_swarm(request)
-    address, availability = _resolve_advertise_address(request, body), parse_availability(body)
+    address = _resolve_advertise_address(request, body)
+    availability = parse_availability(body)
     spec = _build_initial_spec(request, body)
     node_id = (await request.ask(control.InitSwarm(spec), control.Info)).node_id
     request.session.advertise(request.name, address)
@@ -256,7 +261,8 @@ async def _force_new_cluster(request: ApiRequest, body: JsonObject) -> str:
 
     As in Docker, the address pools, the data path port and the node's availability are unchanged.
     """
-    address, requested_spec = _resolve_advertise_address(request, body), body["Spec"]
+    address = _resolve_advertise_address(request, body)
+    requested_spec = body["Spec"]
     parse_availability(body)
     # Refuse invalid settings before the other managers are dropped.
     _build_initial_spec(request, body)
@@ -282,7 +288,8 @@ async def _force_new_cluster(request: ApiRequest, body: JsonObject) -> str:
 async def _join_swarm(request: ApiRequest) -> None:
     body = request.body("swarm.JoinRequest")
     _check_not_in_swarm(request)
-    address, availability = _resolve_advertise_address(request, body), parse_availability(body)
+    address = _resolve_advertise_address(request, body)
+    availability = parse_availability(body)
     if not body["RemoteAddrs"]:
         raise ApiError(400, "at least 1 RemoteAddr is required to join")
     remote = body["RemoteAddrs"][0]

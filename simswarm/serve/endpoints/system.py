@@ -94,7 +94,8 @@ async def _get_version(request: ApiRequest) -> JsonObject:
 
 def _build_version_specific_info(request: ApiRequest) -> JsonObject:
     """Return the fields of `/info` whose values depend on the Docker Engine version."""
-    id, runtimes = make_docker_id(request.name), ["io.containerd.runc.v2", "runc"]
+    id = make_docker_id(request.name)
+    runtimes = ["io.containerd.runc.v2", "runc"]
     is_old = request.api.newest < 42
     if request.api.newest < 43:
         runtimes.append("io.containerd.runtime.v1.linux")
@@ -108,7 +109,8 @@ def _build_version_specific_info(request: ApiRequest) -> JsonObject:
 
 async def _get_info(request: ApiRequest) -> JsonObject:
     swarm = await swarm_info(request)
-    machine, containers = request.host.config.description, request.daemon.containers.values()
+    machine = request.host.config.description
+    containers = request.daemon.containers.values()
     running = sum(container.state.running for container in containers)
     return _CONSTANT_INFO | {
         **_build_version_specific_info(request),

@@ -37,7 +37,8 @@ def build_volume_disk_usage(request: ApiRequest) -> list[JsonObject]:
 async def _list_volumes(request: ApiRequest) -> JsonObject:
     filters = request.filters(("dangling", "driver", "label", "name"), 400)
     dangling = parse_bool_filter(filters, "dangling")
-    names, drivers = get_filter_values(filters, "name"), get_filter_values(filters, "driver")
+    names = get_filter_values(filters, "name")
+    drivers = get_filter_values(filters, "driver")
     volumes = [
         local_volume_to_json(volume, request.timestamp)
         for name, volume in request.daemon.volumes.items()
@@ -61,7 +62,8 @@ async def _inspect_volume(request: ApiRequest) -> JsonObject:
 
 async def _create_volume(request: ApiRequest) -> Response:
     body = request.body("request.VolumeCreateBody")
-    name, labels = body.get("Name"), body.get("Labels")
+    name = body.get("Name")
+    labels = body.get("Labels")
     if not name:
         name = request.daemon.generate_id()
         if request.api.requested >= 42:
@@ -72,7 +74,8 @@ async def _create_volume(request: ApiRequest) -> Response:
             f'create {name}: "{name}" includes invalid characters for a local volume name, only '
             f'"{_NAME}" are allowed. If you intended to pass a host directory, use absolute path',
         )
-    driver, options = body.get("Driver", "local"), body.get("DriverOpts")
+    driver = body.get("Driver", "local")
+    options = body.get("DriverOpts")
     request.daemon.add_volume(LocalVolume(name, request.wall, driver, labels, options))
     return json_response(local_volume_to_json(request.daemon.volumes[name], request.timestamp), 201)
 

@@ -254,7 +254,8 @@ def find_mount_error(spec: ContainerSpec, node: NodeDescription) -> str:
     if node.os != "linux":
         return ""
     for mount in spec.mounts:
-        kind, source = mount.kind, mount.source
+        kind = mount.kind
+        source = mount.source
         if kind != "npipe" and not mount.target.startswith("/"):
             return f"invalid mount target, must be an absolute path: {mount.target}"
         if kind == "bind" and not source.startswith("/"):

@@ -94,7 +94,8 @@ class LogPublisher:
             self._end_subscription_if_complete(state)
 
     def _start_reading_log(self, state: _SubscriptionState, task: Task) -> None:
-        container, subscription = task.status.container, state.subscription
+        container = task.status.container
+        subscription = state.subscription
         if container is None or not container.id or task.id in state.tasks:
             return
         if subscription.selector.matches(task):
@@ -114,6 +115,7 @@ class LogPublisher:
     def _publish_lines(
         self, state: _SubscriptionState, task_id: str = "", lines: tuple[LogLine, ...] = ()
     ) -> None:
-        session, id = self._session, state.subscription.id
+        session = self._session
+        id = state.subscription.id
         message = PublishLogs(self._node_id, session.id, id, task_id, lines)
         self._out.send(session.target, message, Channel.CONTROL)

@@ -74,7 +74,8 @@ class NetworkCopies:
 
     def pop_name_freed_flag(self) -> bool:
         """Return True if a network with a conflicting name was deleted since the last call."""
-        has_freed, self._has_freed_name = self._has_freed_name, False
+        has_freed = self._has_freed_name
+        self._has_freed_name = False
         return has_freed
 
     def release(self, task: Task) -> None:

@@ -183,7 +183,8 @@ class Session:
         asks the stopping manager for one more session (recorded on Docker 20.10.24).
         Source: swarmkit connectionbroker/broker.go (SetLocalConn), node/node.go (runManager).
         """
-        previous, self._local = self._local, local
+        previous = self._local
+        self._local = local
         target_has_stopped = local is None and previous is not None and self.target == previous
         self._next_times_out = target_has_stopped and self.phase is not Phase.OPENING
         if self._next_times_out:
@@ -384,7 +385,8 @@ class Reporter:
             return
         task_id = next(iter(self._waiting))
         status = self._waiting.pop(task_id)
-        self._sent, self._sent_after = (task_id, status), after
+        self._sent = (task_id, status)
+        self._sent_after = after
         self._request += 1
         report = UpdateTaskStatus(self._node_id, session.id, self._request, ((task_id, status),))
         self._out.send(session.target, report, Channel.CONTROL, after)

@@ -221,12 +221,14 @@ class TaskManager:
     def __post_init__(self) -> None:
         recorded = self.task.status.container
         if recorded is not None:
-            self._container, self._pid = recorded.id, recorded.pid
+            self._container = recorded.id
+            self._pid = recorded.pid
 
     @property
     def is_running(self) -> bool:
         """True if the task's container runs, and has passed its health check."""
-        state, phase = self.task.status.state, self._start_phase
+        state = self.task.status.state
+        phase = self._start_phase
         return state == TaskState.RUNNING and not self._stopped and phase is not Start.INTERRUPTED
 
     @property
@@ -306,7 +308,9 @@ class TaskManager:
 
     def on_outcome(self, outcome: EngineOutcome) -> None:
         """Handle the outcome of the in-flight engine command."""
-        command, self._pending_command, self._pending_command_id = self._pending_command, None, 0
+        command = self._pending_command
+        self._pending_command = None
+        self._pending_command_id = 0
         if isinstance(outcome, Failed) and outcome.temporary and not isinstance(command, PullImage):
             self._pause_task(Pause.RETRY, TASK_RETRY_DELAY)
             return
@@ -456,7 +460,8 @@ class TaskManager:
         except NotFound as missing:
             self._fail_task(f"starting container failed: {missing.message}")
             return
-        self._stopped, self._start_phase = False, Start.PLAIN
+        self._stopped = False
+        self._start_phase = Start.PLAIN
         self._run_command(StartContainer(self._container, self.task.id, files))
 
     def _check_container_exit(self) -> bool:
@@ -499,7 +504,9 @@ class TaskManager:
 
     def _on_created(self, outcome: EngineOutcome) -> None:
         if isinstance(outcome, Done):
-            self._container, self._container_exists, self._stopped = outcome.container, True, True
+            self._container = outcome.container
+            self._container_exists = True
+            self._stopped = True
         elif not self._is_terminating():
             missing = f"No such image: {self.task.spec.container.image}"
             if get_version_rules(self._host.node.engine_version).pull_error_is_reported:
@@ -592,7 +599,8 @@ class TaskManager:
 
     def _cancel_command(self) -> None:
         self._host.cancel(self._pending_command_id)
-        self._pending_command, self._pending_command_id = None, 0
+        self._pending_command = None
+        self._pending_command_id = 0
 
     def _stop_container(self) -> None:
         self._run_command(

@@ -137,14 +137,16 @@ class TaskDatabase:
                 task for id, task in self.tasks.items() if id not in self.unstored or id in retried
             )
             records = tuple(_encode(TaskAssigned(task)) for task in stored)
-            self._record_count, self._needs_rewrite = len(records), False
+            self._record_count = len(records)
+            self._needs_rewrite = False
         else:
             mode = WriteMode.APPEND
             records = tuple(map(_encode, self._pending.values()))
         self._pending.clear()
         self.token = self._out.write(TASKS_FILE, mode, records, DATABASE_OWNER)
         if self._added:
-            self._added_by_write[self.token], self._added = self._added, {}
+            self._added_by_write[self.token] = self._added
+            self._added = {}
 
     def on_written(self, token: Token) -> list[Task]:
         """Note that a write is durable, and return the unstored tasks that it has stored at last.

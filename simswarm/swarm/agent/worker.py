@@ -311,7 +311,8 @@ class Worker:
                 self._unclaimed_containers[info.task] = info
         for task in tuple(self._database.tasks.values()):
             self._start_task_manager(task, self._unclaimed_containers.pop(task.id, None))
-        early, self._early_assignments = self._early_assignments, []
+        early = self._early_assignments
+        self._early_assignments = []
         for message in early:
             self.assign(message)
 
@@ -348,7 +349,8 @@ class Worker:
 
     def _remove_unknown_containers(self) -> None:
         """Remove containers that belong to no task, and ignore the results of the removal."""
-        unclaimed, self._unclaimed_containers = self._unclaimed_containers, {}
+        unclaimed = self._unclaimed_containers
+        self._unclaimed_containers = {}
         for info in unclaimed.values():
             self._out.run_engine(RemoveContainer(info.container, info.task), TASK_OWNER)
 

@@ -81,7 +81,8 @@ class Security(Value, frozen=True):
     @property
     def options(self) -> list[str]:
         """The settings as values of `docker run --security-opt`."""
-        context, profile = self.selinux or SELinuxContext(), self.seccomp_profile
+        context = self.selinux or SELinuxContext()
+        profile = self.seccomp_profile
         parts = ((name, getattr(context, name)) for name in ("user", "role", "level", "type"))
         candidates = {
             "label=disable": context.disable,

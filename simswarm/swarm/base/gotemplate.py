@@ -49,7 +49,8 @@ class Struct(dict[str, Any]):
         self, type: str, fields: Mapping[str, Any], **methods: Callable[..., object]
     ) -> None:
         super().__init__(fields)
-        self.type, self.methods = type, methods
+        self.type = type
+        self.methods = methods
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +125,8 @@ class _RenderError(Exception):
 
     def __init__(self, message: str, path: str = "", offset: int = 0) -> None:
         super().__init__(message)
-        self.path, self.offset = path, offset
+        self.path = path
+        self.offset = offset
 
 
 def render(template: str, value: Any, name: str = "", functions: Functions = _NO_FUNCTIONS) -> str:
@@ -165,14 +167,16 @@ def parse_template(template: str, name: str = "", functions: Functions = _NO_FUN
 
 def _parse_template_parts(template: str, functions: Functions) -> Part:
     pieces: list[str | Action] = []
-    position, trims = 0, False
+    position = 0
+    trims = False
     for match in _ACTION.finditer(template):
         text = template[position : match.start()]
         text = text.lstrip() if trims else text
         pieces.append(text.rstrip() if match[1] else text)
         if not match[2].strip().startswith("/*"):
             pieces.append(Action(_tokenize_action(match[2], functions)))
-        position, trims = match.end(), bool(match[3])
+        position = match.end()
+        trims = bool(match[3])
     rest = template[position:]
     if "{{" in rest:
         raise _ParseError("unclosed action")
@@ -186,7 +190,8 @@ def _parse_template_parts(template: str, functions: Functions) -> Part:
 
 def _tokenize_action(action: str, functions: Functions) -> tuple[Token, ...]:
     tokens: list[Token] = []
-    position, action = 0, action.strip()
+    position = 0
+    action = action.strip()
     while position < len(action):
         match = _TOKEN.match(action, position)
         if match is None or match.end() == position:
@@ -379,7 +384,8 @@ def _eval_operands(tokens: list[Token], scope: Scope) -> list[Any]:
         token = tokens[at]
         at += 1
         if token == Token("sign", "("):
-            depth, begin = 1, at
+            depth = 1
+            begin = at
             while at < len(tokens) and depth:
                 depth += {"(": 1, ")": -1}.get(tokens[at].text, 0)
                 at += 1
@@ -498,7 +504,8 @@ def _template_func_printf(format_string: str, *values: Any) -> str:
     def substitute(match: re.Match[str]) -> str:
         if match[0] == "%%":
             return "%"
-        value, (left_aligned, width, verb) = remaining.pop(0), match.groups()
+        value = remaining.pop(0)
+        (left_aligned, width, verb) = match.groups()
         inside = _unwrap_typed_value(value)
         if verb in "sq" and isinstance(inside, bytes):
             value = inside.decode(errors="replace")

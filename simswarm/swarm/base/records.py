@@ -63,7 +63,8 @@ def recover(contents: bytes, name: str) -> RecoveredRecords:
     if contents[0] != FORMAT_VERSION:
         raise StorageCorrupt(f"unknown format version {contents[0]}", name)
     records: list[bytes] = []
-    position, end = len(HEADER), len(contents)
+    position = len(HEADER)
+    end = len(contents)
     while position < end:
         payload = _read_payload_at(contents, position)
         if payload is None:

@@ -53,7 +53,8 @@ def parse_duration(text: str) -> Duration:
         ValueError: Not a duration, or without a known unit.
     """
     text = text.strip()
-    position, total = 0, 0
+    position = 0
+    total = 0
     while position < len(text):
         part = _PART.match(text, position)
         if part is None:

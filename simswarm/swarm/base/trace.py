@@ -112,7 +112,8 @@ class DuplicateFilter:
         """Return True if this record was seen before. Call it for each record, in order."""
         if kind == FORCED_NEW_CLUSTER or (kind == "node.manager" and ("members", ()) in fields):
             # New entries get the indexes of lost ones, or of those of an earlier swarm.
-            self._index, self._seen = 0, {}
+            self._index = 0
+            self._seen = {}
         if kind not in COMMITTED_KINDS or not fields:
             return False
         name, index = fields[-1]

@@ -81,7 +81,8 @@ class VolumeQueue:
 
         If `failed` is True, the volume is retried with exponential backoff.
         """
-        id, self._id = self._id, ""
+        id = self._id
+        self._id = ""
         if id and failed:
             self._schedule_volume(id, self._failed_attempts + 1)
         self._process_next_volume()
@@ -132,7 +133,8 @@ class VolumeQueue:
         if self._command:
             self._out.cancel_engine(self._command)
             self._out.cancel_timer(self._build_timer_key(_LIMIT))
-        self._id, self._command = "", 0
+        self._id = ""
+        self._command = 0
         self._due.clear()
         self._retrying.clear()
 
@@ -154,7 +156,8 @@ class VolumeQueue:
             failed_attempts = self._due.pop(id)
             self._remaining_commands = list(self._client.get_volume_commands(id))
             if self._remaining_commands:
-                self._id, self._failed_attempts = id, failed_attempts
+                self._id = id
+                self._failed_attempts = failed_attempts
                 self._results = []
                 self._out.set_timer(self._build_timer_key(_LIMIT), TIME_LIMIT)
                 self._run_next_command()

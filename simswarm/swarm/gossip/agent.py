@@ -77,7 +77,8 @@ _PACKET_HEADER = 2 + 29
 _MESSAGE_HEADER = 2
 _USER_HEADER = 1
 _PING_BYTES = 50
-_TABLE_PACKET_HEADER, _TABLE_MESSAGE_HEADER = 5, 4
+_TABLE_PACKET_HEADER = 5
+_TABLE_MESSAGE_HEADER = 4
 
 Part: TypeAlias = (
     Alive
@@ -158,8 +159,11 @@ class GossipAgent:
             members: An optional observer of the state changes of other members.
             tuning: The settings of the failure detector; Docker's by default.
         """
-        self.name, self._address = name, address
-        self._transmit, self._entropy, self._observer = send, entropy, members
+        self.name = name
+        self._address = address
+        self._transmit = send
+        self._entropy = entropy
+        self._observer = members
         self.keys = KeyRing()
         self.db = NetworkDB(name, address, tables)
         self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
@@ -185,11 +189,14 @@ class GossipAgent:
             return Ticker(interval, now + entropy.integer(1, interval))
 
         self._probe_ticks = ticks(PROBE_INTERVAL)
-        self._gossip_ticks, self._table_ticks = ticks(GOSSIP_INTERVAL), ticks(GOSSIP_INTERVAL)
+        self._gossip_ticks = ticks(GOSSIP_INTERVAL)
+        self._table_ticks = ticks(GOSSIP_INTERVAL)
         self._exchange_ticks = ticks(compute_push_pull_interval(1))
         self._sync_ticks = ticks(SYNC_INTERVAL)
-        self._retry_ticks, self._rejoin_ticks = ticks(RETRY_INTERVAL), ticks(REJOIN_INTERVAL)
-        self._sweep_ticks, self._node_sweep_ticks = ticks(SWEEP_PERIOD), ticks(NODE_SWEEP_PERIOD)
+        self._retry_ticks = ticks(RETRY_INTERVAL)
+        self._rejoin_ticks = ticks(REJOIN_INTERVAL)
+        self._sweep_ticks = ticks(SWEEP_PERIOD)
+        self._node_sweep_ticks = ticks(NODE_SWEEP_PERIOD)
         self._probe_ticks.arm(now)
         self._next_maintenance = self._arm_maintenance_timers(now)
 
@@ -209,10 +216,8 @@ class GossipAgent:
         self._rejoin_ticks = Ticker(REJOIN_INTERVAL, now + REJOIN_INTERVAL)
         self._node_sweep_ticks = Ticker(NODE_SWEEP_PERIOD, now + NODE_SWEEP_PERIOD)
         sleep = self._entropy.fork("sleep").integer(1, PUSH_PULL_INTERVAL)
-        self._exchange_ticks, self._skips_next_exchange = (
-            Ticker(PUSH_PULL_INTERVAL, now + sleep),
-            True,
-        )
+        self._exchange_ticks = Ticker(PUSH_PULL_INTERVAL, now + sleep)
+        self._skips_next_exchange = True
         self._next_maintenance = self._arm_maintenance_timers(now)
         self._bootstrap = tuple(address for address in addresses if address != self._address)
         self._first_contacts = list(self._bootstrap)
@@ -288,7 +293,9 @@ class GossipAgent:
         Args:
             now: The current time in nanoseconds.
         """
-        db, members, probe = self.db, self.members, self._probe
+        db = self.db
+        members = self.members
+        probe = self._probe
         if members.broadcasts.waiting or db.node_queue.waiting or db.network_queue.waiting:
             self._gossip_ticks.arm(now)
         for queue in db.table_queues.values():
@@ -525,7 +532,8 @@ class GossipAgent:
 
     def _take_broadcasts(self, limit: int) -> tuple[Part, ...]:
         """Select queued broadcasts that fit into `limit` bytes of one packet."""
-        members, db = self.members, self.db
+        members = self.members
+        db = self.db
         member_messages: list[MemberMessage] = []
         if members.broadcasts.waiting:
             member_messages, _ = members.broadcasts.take(

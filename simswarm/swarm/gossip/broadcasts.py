@@ -131,7 +131,8 @@ class BroadcastQueue(Generic[MessageT]):
             by_place = {queued.place: queued for queued in skipped + requeued}
             self.waiting = sorted(by_place.values(), key=_place)
         else:
-            self.waiting, self._last_number = requeued, 0
+            self.waiting = requeued
+            self._last_number = 0
         return taken, finished
 
     def _remove_by_sort_key(self, sort_key: int) -> int:

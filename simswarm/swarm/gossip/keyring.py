@@ -91,7 +91,8 @@ class KeyRing:
         Returns:
             True if the announcement contained a new key; otherwise False, and nothing changes.
         """
-        before, announced = self._announced, sorted(keys)
+        before = self._announced
+        announced = sorted(keys)
         added = [key for key in announced if key not in before]
         if not added:
             return False

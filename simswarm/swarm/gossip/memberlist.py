@@ -152,7 +152,8 @@ class MemberList:
             now: The current time in nanoseconds.
             tuning: The settings of the failure detector; Docker's by default.
         """
-        self.name, self.tuning = name, tuning
+        self.name = name
+        self.tuning = tuning
         self.members: dict[str, Member] = {}
         self.probe_order: list[Member] = []
         """All members in the order in which they are probed."""
@@ -193,7 +194,8 @@ class MemberList:
             now: The current time in nanoseconds.
         """
         for record in records:
-            name, incarnation = record.member, record.incarnation
+            name = record.member
+            incarnation = record.incarnation
             if record.state is _ALIVE:
                 known = self.members.get(name)
                 if known is None or known.state is _LEFT or known.incarnation < incarnation:
@@ -213,7 +215,9 @@ class MemberList:
         for alive in members:
             if alive.member not in self.members:
                 member = self._add_member(alive)
-                member.incarnation, member.state, member.changed = alive.incarnation, _ALIVE, now
+                member.incarnation = alive.incarnation
+                member.state = _ALIVE
+                member.changed = now
                 self._observer.on_member(member, was_gone=True)
         self.broadcasts = BroadcastQueue(is_named=True)
         self.start_probe_round(now)
@@ -276,7 +280,9 @@ class MemberList:
                 message.accuser, len(self.members), now, self.tuning
             )
             self._update_suspicion_deadline()
-            member.incarnation, member.state, member.changed = message.incarnation, _SUSPECT, now
+            member.incarnation = message.incarnation
+            member.state = _SUSPECT
+            member.changed = now
             self._observer.on_member(member, was_gone=False)
 
     def on_dead(self, message: Dead, now: Instant) -> None:
@@ -297,7 +303,8 @@ class MemberList:
             return
         self._queue_broadcast(message)
         has_left = message.accuser == message.member
-        member.incarnation, member.changed = message.incarnation, now
+        member.incarnation = message.incarnation
+        member.changed = now
         member.state = _LEFT if has_left else _DEAD
         self._observer.on_member(member, was_gone=False)
 
@@ -376,10 +383,12 @@ class MemberList:
         self._end_suspicion(message.member)
         self._queue_broadcast(message)
         was_gone = member.is_gone
-        member.address, member.protocol = message.address, message.protocol
+        member.address = message.address
+        member.protocol = message.protocol
         member.incarnation = message.incarnation
         if member.state is not _ALIVE:
-            member.state, member.changed = _ALIVE, now
+            member.state = _ALIVE
+            member.changed = now
             self._observer.on_member(member, was_gone=was_gone)
 
     def _end_suspicion(self, name: str) -> None:

@@ -221,7 +221,8 @@ class NetworkDB:
         self.peers: dict[str, list[str]] = {}
         """The names of the nodes that have joined each network, including this node."""
         self.entries: dict[Key, Entry] = {}
-        self.network_clock, self.table_clock = LamportClock(), LamportClock()
+        self.network_clock = LamportClock()
+        self.table_clock = LamportClock()
         self.node_queue: BroadcastQueue[NodeEvent] = BroadcastQueue()
         self.network_queue: BroadcastQueue[NetworkEvent] = BroadcastQueue()
         self.table_queues: dict[str, BroadcastQueue[TableEvent]] = {}
@@ -253,7 +254,8 @@ class NetworkDB:
         self._observer.on_node(address, is_up=True)
         node = self.nodes.get(name)
         if node is not None and node.state is not NodeState.ACTIVE:
-            node.state, node.remaining = NodeState.ACTIVE, 0
+            node.state = NodeState.ACTIVE
+            node.remaining = 0
             self._count_nodes()
             return
         if node is None and address not in self._addresses:
@@ -368,7 +370,8 @@ class NetworkDB:
         if attachment is not None:
             if attachment.time >= event.time:
                 return False
-            attachment.time, attachment.leaves = event.time, event.leaves
+            attachment.time = event.time
+            attachment.leaves = event.leaves
             if event.leaves:
                 self.needs_sweep = True
                 attachment.remaining = ATTACHMENT_LIFE
@@ -535,7 +538,9 @@ class NetworkDB:
         attachment = self.attachments.get(self.name, {}).get(network)
         if attachment is None:
             raise InvalidOperation(f"{self.name} doesn't take part in network {network}")
-        attachment.time, attachment.leaves, attachment.remaining = time, True, ATTACHMENT_LIFE
+        attachment.time = time
+        attachment.leaves = True
+        attachment.remaining = ATTACHMENT_LIFE
         self.needs_sweep = True
 
     def create(self, entry_key: Key, value: str) -> None:
@@ -679,9 +684,11 @@ def compute_event_size(event: GossipEvent) -> int:
     """Return the length of an event in bytes, encoded as a protocol buffer."""
     match event:
         case NodeEvent(node, _, time):
-            strings, numbers = [node], [1, time]
+            strings = [node]
+            numbers = [1, time]
         case NetworkEvent(node, network, _, time):
-            strings, numbers = [node, network], [1, time]
+            strings = [node, network]
+            numbers = [1, time]
         case TableEvent(change, owner, network, table, key, value, time, residual):
             strings = [owner, network, table, key, value]
             numbers = [int(change), time, residual]

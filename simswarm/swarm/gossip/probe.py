@@ -104,7 +104,9 @@ class Probe:
         self.sequence = sequence
         """The probe's sequence number, which acks and nacks echo."""
         self._target = target
-        self._members, self._entropy, self._send = members, entropy, send
+        self._members = members
+        self._entropy = entropy
+        self._send = send
         self._incarnation = target.incarnation
         self._final_deadline = now + members.health.probe_interval
         self._expected_nacks = self._nacks = 0

@@ -72,7 +72,8 @@ class Ticker:
     __slots__ = ("_first", "_interval", "next")
 
     def __init__(self, interval: Duration, first: Instant) -> None:
-        self._interval, self._first = interval, first
+        self._interval = interval
+        self._first = first
         self.next = NEVER
         """The tick for which the timer is armed."""
 
@@ -99,7 +100,8 @@ class Health:
     __slots__ = ("_worst", "score")
 
     def __init__(self, worst: int = MAX_HEALTH_SCORE) -> None:
-        self.score, self._worst = 0, worst
+        self.score = 0
+        self._worst = worst
 
     def change(self, by: int) -> None:
         """Add `by` to the score, and clamp the result to the valid range."""

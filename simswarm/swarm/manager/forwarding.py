@@ -245,7 +245,8 @@ class ApiProxy:
         `may_refuse` is True on the first attempt and after a lost connection. Only then may the
         call be refused because there is no leader.
         """
-        caller, leader = open_call.caller, self._replica.consensus.remote_leader
+        caller = open_call.caller
+        leader = self._replica.consensus.remote_leader
         if self._replica.is_leading:
             open_call.state = _CallState.LOCAL
             if caller.via:
@@ -255,7 +256,8 @@ class ApiProxy:
             text = REDIRECTED_TEXT.format(caller.via)
             self._finish_call(open_call, CallFailed("resource exhausted", text))
         elif leader is not None:
-            open_call.state, open_call.leader = _CallState.SENT, leader
+            open_call.state = _CallState.SENT
+            open_call.leader = leader
             forward = ForwardCall(caller.id, open_call.identity, open_call.frame)
             self._out.send(leader, forward, Channel.CALLS)
         elif may_refuse and self._replica.consensus.ticks_without_leader > LOST_QUORUM_TICKS:
@@ -272,7 +274,8 @@ class ApiProxy:
 
     def _poll_for_leader(self) -> None:
         self._poll_set = False
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         for caller, may_refuse in waiting.items():
             self._dispatch_call(self._open[caller], may_refuse=may_refuse)
 

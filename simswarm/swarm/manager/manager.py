@@ -239,7 +239,8 @@ class Manager:
 
     def deliver(self, source: Address, identity: Identity, message: Message, frame: bytes) -> bool:
         """Handle a message. Return False if it is not a message type that managers handle."""
-        kind, consensus = type(message), self.replica.consensus
+        kind = type(message)
+        consensus = self.replica.consensus
         if kind not in _RAFT and kind not in _HANDLERS:
             return False
         if identity.node_id in self._revoked.ids and kind not in _TO_CA:
@@ -302,7 +303,9 @@ class Manager:
 
     def on_send_timed_out(self, timeout: SendTimedOut) -> None:
         """Report a timed-out message or snapshot to Raft, so that Raft retries it."""
-        consensus, peer, is_snapshot = self.replica.consensus, timeout.target, timeout.is_snapshot
+        consensus = self.replica.consensus
+        peer = timeout.target
+        is_snapshot = timeout.is_snapshot
         consensus.on_peer_lost(peer, Channel.BULK if is_snapshot else Channel.CONSENSUS)
         if timeout.is_persistent:
             consensus.group.mark_temporarily_unreachable(consensus.raw.raft, peer)
@@ -492,7 +495,8 @@ class Manager:
         except RemoteProtocolError as error:
             self._out.observe("net.malformed", source=source, message=error.message)
             return
-        kind, route = type(inner), Route(message.origin, source)
+        kind = type(inner)
+        route = Route(message.origin, source)
         if kind not in _FROM_AGENT and kind not in _TO_CA:
             return
         if identity.cluster_id and not is_authorized_sender(

@@ -319,7 +319,8 @@ class RoleManager(ControlLoop):
             node = self._store.get(Node, node_id)
             assert node is not None, "a node with a pending role change is missing from the store"
             self._reconcile_role(node)
-        gone, self._gone = self._gone, {}
+        gone = self._gone
+        self._gone = {}
         for member in gone:
             node = self._store.get(Node, member.node_id) if member.node_id else None
             is_manager = node is not None and node.spec.role is NodeRole.MANAGER

@@ -214,7 +214,8 @@ class Replica:
         the first one that it looks at. So it keeps that one, and the order is arbitrary (swarmkit
         manager/state/raft/transport, longestActive).
         """
-        raft, consensus = self._raft, self.consensus
+        raft = self._raft
+        consensus = self.consensus
         others = (peer for peer in sorted(raft.voter_peers) if peer != raft.id)
         candidates = [peer for peer in others if consensus.is_reachable(peer)]
         if not candidates:
@@ -260,7 +261,8 @@ class Replica:
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
     def on_soft_state(self, soft: SoftState) -> None:
-        previous_role, self._role = self._role, soft.role
+        previous_role = self._role
+        self._role = soft.role
         if soft.role is Role.LEADER and previous_role is not Role.LEADER:
             self._catch_up = self._raft.last_index
             self._proposals = 0

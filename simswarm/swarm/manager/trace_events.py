@@ -68,7 +68,8 @@ class TraceObserver:
                 self._on_service(item, change, index)
 
     def _on_task(self, task: Task, change: Change, index: int) -> None:
-        status, state = task.status, STATE_NAMES[task.status.state]
+        status = task.status
+        state = STATE_NAMES[task.status.state]
         if type(change) is Deleted:
             self._record_task("task.removed", task, ("state", state), ("index", index))
             return

@@ -100,7 +100,8 @@ class VolumePlugins(ControlLoop):
         if volume is None:
             return ()
         assert volume.spec.driver is not None, "expected the cluster volume to have a driver"
-        plugin, name = volume.spec.driver.name, volume.spec.name
+        plugin = volume.spec.driver.name
+        name = volume.spec.name
         if volume.info is None:
             return (CallVolumePlugin(plugin, "create", name),)
         if volume.pending_delete:

@@ -117,8 +117,10 @@ class ControlLoop:
     """The loop's name: the prefix of its writes and timers, and the name of its RNG stream."""
 
     def __init__(self, leadership: Leadership) -> None:
-        self._store, self._out = leadership.store, leadership.out
-        self._epoch, self._rules = leadership.epoch, leadership.rules
+        self._store = leadership.store
+        self._out = leadership.out
+        self._epoch = leadership.epoch
+        self._rules = leadership.rules
         self._entropy = leadership.entropy.fork(self.owner)
         self._long_timer_speedup = leadership.long_timer_speedup
 

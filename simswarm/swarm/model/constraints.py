@@ -226,7 +226,8 @@ def _parse_network(text: str) -> Network | None:
         and bits >= 96
     ):
         # The first 96 bits of an IPv4-mapped address are the fixed prefix ::ffff:0:0.
-        address, bits = address.ipv4_mapped, bits - 96
+        address = address.ipv4_mapped
+        bits = bits - 96
     if isinstance(address, ipaddress.IPv4Address):
         return ipaddress.IPv4Network((address, bits), strict=False)
     return ipaddress.IPv6Network((address, bits), strict=False)

@@ -104,7 +104,8 @@ def _normalize_image_name(text: str) -> str:
     """Add the default registry domain, and `library/` for official images, if they are missing."""
     first, slash, rest = text.partition("/")
     if slash and first == f"index.{_DEFAULT_DOMAIN}":
-        first, text = _DEFAULT_DOMAIN, f"{_DEFAULT_DOMAIN}/{rest}"
+        first = _DEFAULT_DOMAIN
+        text = f"{_DEFAULT_DOMAIN}/{rest}"
     if not slash or (first == _DEFAULT_DOMAIN and "/" not in rest):
         return f"{_OFFICIAL}{rest if slash else text}"
     if "." in first or ":" in first or first == "localhost":

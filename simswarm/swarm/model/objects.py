@@ -338,8 +338,9 @@ class RootCA(Value, frozen=True):
         return self.manager_token if role is NodeRole.MANAGER else self.worker_token
 
 
-GOSSIP_KEYS, IPSEC_KEYS = "networking:gossip", "networking:ipsec"
-"""The subsystems that have network keys."""
+# The subsystems that have network keys.
+GOSSIP_KEYS = "networking:gossip"
+IPSEC_KEYS = "networking:ipsec"
 
 
 class NetworkKey(Value, frozen=True):

@@ -329,7 +329,8 @@ def normalize_service_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
 
     Source: moby daemon/cluster/convert (service.go, container.go).
     """
-    container, endpoint = spec.task.container, spec.endpoint
+    container = spec.task.container
+    endpoint = spec.endpoint
     health = container.health
     if health is not None and not rules.start_interval:
         health = replace(health, start_interval=0)

@@ -124,7 +124,8 @@ def is_reachable(accessible: Iterable[Topology], place: Topology) -> bool:
 
     Also return True if either argument is empty.
     """
-    segments, topologies = dict(place), tuple(accessible)
+    segments = dict(place)
+    topologies = tuple(accessible)
     if not segments or not topologies:
         return True
     return any(
@@ -161,11 +162,13 @@ def find_node_local_data(mounts: Iterable[Mount]) -> NodeData:
     unnamed: dict[str, None] = {}
     for mount in mounts:
         options = dict(mount.options)
-        kind, source = mount.kind, mount.source
+        kind = mount.kind
+        source = mount.source
         if kind == "volume" and (mount.driver or options.get("driver", "")) in ("", "local"):
             filesystem = options.get("driver_opts.type", "")
             if "bind" in options.get("driver_opts.o", "").split(","):
-                kind, source = "bind", options.get("driver_opts.device", "")
+                kind = "bind"
+                source = options.get("driver_opts.device", "")
             elif filesystem == "tmpfs" or filesystem.startswith(_NETWORK_FILESYSTEMS):
                 continue
             elif source:

@@ -238,7 +238,8 @@ class Enrolment:
         if not self._saving or self._saving[0][0] != token:
             return
         credentials = self._saving.popleft()[1]
-        before, self.credentials = self.credentials, credentials
+        before = self.credentials
+        self.credentials = credentials
         if before is None or before.chain != credentials.chain:
             self.phase = Phase.IDLE
             self._backoff = 0
@@ -337,7 +338,8 @@ class Enrolment:
 
     def _on_certificate_issued(self, message: ca.CertificateIssued) -> None:
         now = self._out.now.wall
-        node_id, self._node_id = self._node_id, ""
+        node_id = self._node_id
+        self._node_id = ""
         if clock_error := self._find_clock_error(message.chain):
             self._fail_enrolment(clock_error)
             return
@@ -366,7 +368,8 @@ class Enrolment:
 
     def _back_off(self, reason: str) -> None:
         """Record a failure, and schedule a retry with exponential backoff."""
-        self.phase, self.last_error = Phase.BACKOFF, reason
+        self.phase = Phase.BACKOFF
+        self.last_error = reason
         if self.credentials is None:
             self._backoff = min(2 * self._backoff or SESSION_BACKOFF_INITIAL, SESSION_BACKOFF_MAX)
         else:
@@ -374,7 +377,8 @@ class Enrolment:
         self._out.set_timer(_RETRY_TIMER, self._backoff)
 
     def _fail_enrolment(self, reason: str) -> None:
-        self.phase, self.last_error = Phase.FAILED, reason
+        self.phase = Phase.FAILED
+        self.last_error = reason
         self._out.cancel_timer(_RETRY_TIMER)
         self._out.observe("node.join", result="refused", message=reason)
 
@@ -392,6 +396,7 @@ class Enrolment:
         except Untrusted:
             return 0
         lifetime = (end - begin) // MINUTE
-        earliest, latest = lifetime // 2, lifetime * 4 // 5
+        earliest = lifetime // 2
+        latest = lifetime * 4 // 5
         renewal_age = self._entropy.integer(earliest, max(earliest, latest - 1)) * MINUTE
         return max(0, begin + renewal_age - now)

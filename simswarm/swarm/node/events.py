@@ -87,7 +87,8 @@ class EngineEvents:
         except RemoteProtocolError as error:
             self._out.reply(call.id, CallFailed(error.code, error.message))
             return
-        past, remaining = self.list_past_events(request), 0
+        past = self.list_past_events(request)
+        remaining = 0
         if request.until is not None:
             remaining = request.until - self._out.now.wall
             if remaining < 0:

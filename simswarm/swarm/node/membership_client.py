@@ -83,7 +83,8 @@ class RaftMembershipClient:
         Raises:
             StorageCorrupt: The file is damaged in a way that no crash explains.
         """
-        member, config = read_last_record(disk, MEMBER_FILE, _decode), self._config
+        member = read_last_record(disk, MEMBER_FILE, _decode)
+        config = self._config
         if member is not None:
             self.member = None if member == _NO_MEMBER else member
         elif MEMBER_FILE in disk:

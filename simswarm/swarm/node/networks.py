@@ -33,8 +33,9 @@ from simswarm.swarm.model.objects import GOSSIP_KEYS, NetworkKey, Node, Task
 
 NETWORKS_OWNER = "networks"
 _GOSSIP_TIMER = TimerKey(NETWORKS_OWNER, 0, "gossip")
-ENDPOINTS, PEERS = "endpoint_table", "overlay_peer_table"
-"""Names of the gossiped tables, as in libnetwork."""
+# Names of the gossiped tables, as in libnetwork.
+ENDPOINTS = "endpoint_table"
+PEERS = "overlay_peer_table"
 INGRESS = "ingress"
 CLIENT = "client@"
 """The prefix added to a node's address to form the pseudo-address of a standalone client."""
@@ -76,7 +77,8 @@ class NodeNetworks:
         Real containers need this to receive responses before they are healthy. Simulated calls come
         from the node's own address.
         """
-        self._address, self._out = address, out
+        self._address = address
+        self._out = out
         self._members: dict[Address, dict[str, MemberState]] = {}
         """Member states by address and gossip name. A restarted node briefly has two names."""
         self._network_names: dict[str, str] = {}
@@ -205,7 +207,8 @@ class NodeNetworks:
             tasks: The running tasks, each with True if it accepts requests, or False if it is about
                 to stop.
         """
-        before, self._followed = self._followed, list(tasks)
+        before = self._followed
+        self._followed = list(tasks)
         if self._followed == before:
             return
         running = {task.id: (task, is_enabled) for task, is_enabled in self._followed}
@@ -302,7 +305,8 @@ class NodeNetworks:
 
     def _withdraw_endpoints(self, task: Task) -> None:
         for attachment in self._list_overlay_attachments(task):
-            network, row = attachment.network_id, _build_endpoint_row(task, attachment)
+            network = attachment.network_id
+            row = _build_endpoint_row(task, attachment)
             self.gossip.db.delete(Key(network, ENDPOINTS, task.id))
             self._remove_overlay_peer(network, row.endpoint.address, task.id)
             self._remove_service_record(row)
@@ -339,10 +343,8 @@ class NodeNetworks:
         """Apply a change of a gossiped table to the local DNS and overlay state."""
         if entry_key.table == PEERS:
             peer = _peer_decoder.decode(value)
-            overlay, claim = (
-                self._get_or_create_overlay(entry_key.network),
-                Peer(entry_key.key, peer.host),
-            )
+            overlay = self._get_or_create_overlay(entry_key.network)
+            claim = Peer(entry_key.key, peer.host)
             if change is Change.CREATE:
                 overlay.add(peer.address, claim)
             else:
@@ -426,7 +428,8 @@ def _build_endpoint_row(
     task: Task, attachment: Attachment, *, is_disabled: bool = False
 ) -> EndpointRow:
     """Return the row that publishes a task on a network."""
-    network, endpoint = attachment.network_id, task.endpoint
+    network = attachment.network_id
+    endpoint = task.endpoint
     all_virtual_ips = () if endpoint is None else endpoint.virtual_ips
     virtual_ips = [entry for entry in all_virtual_ips if entry.network_id == network]
     is_ingress = attachment.name == INGRESS

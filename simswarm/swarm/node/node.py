@@ -95,7 +95,8 @@ class Node:
         self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_without_interning
     ) -> None:
         self._out = Outbox(codec.encode, now, share)
-        self._config, self._entropy = config, entropy
+        self._config = config
+        self._entropy = entropy
         self.events = EngineEvents(self._out)
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self.events)
         self._stepping = False
@@ -178,13 +179,16 @@ class Node:
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
     def _on_delivery(self, delivery: Deliver) -> None:
-        source, identity, lifecycle = delivery.source, delivery.identity, self.lifecycle
+        source = delivery.source
+        identity = delivery.identity
+        lifecycle = self.lifecycle
         try:
             message = self._out.share(codec.decode(delivery.frame))
         except RemoteProtocolError as error:
             self._out.observe("net.malformed", source=source, message=error.message)
             return
-        credentials, kind = lifecycle.enrolment.credentials, type(message)
+        credentials = lifecycle.enrolment.credentials
+        kind = type(message)
         cluster_id = "" if credentials is None else credentials.cluster_id
         if not is_authorized_sender(identity, kind, cluster_id):
             if kind in _REFUSALS and identity.node_id and identity.cluster_id == cluster_id:
@@ -216,7 +220,8 @@ class Node:
 
     def _refuse_manager_message(self, source: Address, message: Message) -> None:
         """Refuse a message that only a manager can handle, because this node isn't a manager."""
-        code, text = "unavailable", NOT_A_MANAGER_TEXT
+        code = "unavailable"
+        text = NOT_A_MANAGER_TEXT
         if isinstance(message, FromAgent):
             refused = SessionRefused(message.session_id, code, text)
             self._out.send(source, refused, Channel.CONTROL)
@@ -237,7 +242,8 @@ class Node:
             self.agent.on_peer_lost(source, Channel.CONTROL)
 
     def _on_timer(self, timer: TimerFired) -> None:
-        key, lifecycle = timer.key, self.lifecycle
+        key = timer.key
+        lifecycle = self.lifecycle
         owner = key.owner
         if owner in AGENT_OWNERS:
             if lifecycle.agent is not None:
@@ -257,7 +263,8 @@ class Node:
             lifecycle.manager.on_timer(key)
 
     def _on_write_completed(self, written: Written) -> None:
-        owner, token = written.owner, written.token
+        owner = written.owner
+        token = written.token
         if owner in CONSENSUS_OWNERS and (manager := self.lifecycle.manager) is not None:
             manager.on_disk_write_done(written)
             self._halted = written.error is not None  # The manager has traced the error.

@@ -148,10 +148,8 @@ class SwarmLifecycle:
 
     def fail(self, damage: StorageCorrupt) -> None:
         """Enter the failed state because the disk is damaged. Call this instead of `boot`."""
-        self.idle, self.error = (
-            InactiveReason.FAILED,
-            refusals.format_corruption_error(damage),
-        )
+        self.idle = InactiveReason.FAILED
+        self.error = refusals.format_corruption_error(damage)
         self._out.observe("node.failed", message=damage.message)
 
     def _recover_from_disk(self, unlock: bytes) -> None:
@@ -177,10 +175,8 @@ class SwarmLifecycle:
         try:
             verify(credentials.chain, credentials.trust, self._out.now.wall)
         except Untrusted as error:
-            self.idle, self.error = (
-                InactiveReason.FAILED,
-                refusals.format_certificate_error(error),
-            )
+            self.idle = InactiveReason.FAILED
+            self.error = refusals.format_certificate_error(error)
             self._out.observe("node.certificate", action="expired", message=error.message)
             return
         self.enrolment.resume(credentials)
@@ -317,7 +313,8 @@ class SwarmLifecycle:
             self._save_contacts()
         self.enrolment.managers = managers
         self.enrolment.set_trust(message.trust)
-        credentials, node = self.enrolment.credentials, message.node
+        credentials = self.enrolment.credentials
+        node = message.node
         if self.networks is not None:
             self.networks.on_gossip_keys(message.network_keys)
             self.networks.on_session(node, managers)
@@ -385,7 +382,8 @@ class SwarmLifecycle:
         if self._force_new_call and self._is_registered:
             self._out.reply(self._force_new_call, self.info)
             self._force_new_call = 0
-        leaves, agent = self._leave_call and not self._last_write, self.agent
+        leaves = self._leave_call and not self._last_write
+        agent = self.agent
         if (
             (leaves or self.idle is InactiveReason.UNREADABLE)
             and agent is not None
@@ -435,7 +433,9 @@ class SwarmLifecycle:
     @property
     def info(self) -> Info:
         """The machine's own view of its membership, as in `docker info`."""
-        name, agent, idle = self.config.name, self.agent, self.idle
+        name = self.config.name
+        agent = self.agent
+        idle = self.idle
         if idle is not None or agent is None:
             error = refusals.LOCKED_TEXT if idle is InactiveReason.LOCKED else self.error
             state = "inactive" if idle is None else refusals.get_local_node_state(idle)
@@ -562,7 +562,8 @@ class SwarmLifecycle:
             self.idle in (InactiveReason.JOINING, InactiveReason.LOCKED, InactiveReason.FAILED)
             and not self._join_call
         ):
-            self._leave_call, self._last_write = call, self._delete_membership()
+            self._last_write = self._delete_membership()
+            self._leave_call = call
             return
         if self.agent is None or self.idle is not None or self._leave_call:
             raise Unavailable(refusals.NOT_IN_A_SWARM_TEXT)
@@ -577,7 +578,8 @@ class SwarmLifecycle:
         self._replace_node_config(
             replace(with_managers(self.config), unlock_key="", raft=self._raft)
         )
-        self.idle, self.error = None, ""
+        self.idle = None
+        self.error = ""
         self._delete_swarm_state_files()
         self._config_replaced = True
         self._out.observe("node.left")
@@ -600,7 +602,8 @@ class SwarmLifecycle:
 
     def _create_clients_from_config(self, config: NodeConfig, stream: str) -> None:
         self.config = config
-        out, entropy = self._out, self._entropy.fork(stream)
+        out = self._out
+        entropy = self._entropy.fork(stream)
         self.enrolment = Enrolment(
             self._on_credentials_issued, config, out, entropy, config.managers
         )

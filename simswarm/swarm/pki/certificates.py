@@ -37,7 +37,8 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.keys import SHA256, load_private_key, new_private_key
 
 CA_NAME = "swarm-ca"
-MANAGER, WORKER = "manager", "worker"
+MANAGER = "manager"
+WORKER = "worker"
 ROLE_UNITS = {MANAGER: "swarm-manager", WORKER: "swarm-worker"}
 """The organizational unit (OU) that represents each role in a certificate."""
 ROOT_LIFETIME: Duration = 630_720_000 * SECOND
@@ -100,7 +101,8 @@ def cross_sign(old: Authority, new: bytes, entropy: Entropy) -> bytes:
     Raises:
         InvalidSpec: `new` is not a certificate.
     """
-    new_root, old_root = parse_single_certificate(new), parse_single_certificate(old.certificate)
+    new_root = parse_single_certificate(new)
+    old_root = parse_single_certificate(old.certificate)
     end = min(_to_instant(new_root.not_valid_after_utc), _to_instant(old_root.not_valid_after_utc))
     begin = _to_instant(new_root.not_valid_before_utc)
     public = new_root.public_key()

@@ -118,7 +118,8 @@ def with_unlock_key(keys: DataKeys, unlock: bytes, version: int, entropy: Entrop
 def encode_keys(keys: DataKeys, entropy: Entropy) -> bytes:
     """Encode the record of the file `keys`. Each write needs a fresh `entropy`, for nonces."""
     encrypter = KeyEncrypter((keys.unlock,), entropy) if keys.unlock else None
-    version, flags = keys.unlock_version, _pack_flags(bool(keys.pending), keys.needs_rotation)
+    version = keys.unlock_version
+    flags = _pack_flags(bool(keys.pending), keys.needs_rotation)
     parts: list[MaybeEncryptedRecord | None] = []
     for role, key in enumerate((keys.current, keys.pending)):
         if not key:

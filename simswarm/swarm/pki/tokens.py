@@ -77,9 +77,11 @@ def parse_token(text: str) -> JoinToken:
     """
     match text.split("-"):
         case ["SWMTKN", "1", digest, secret]:
-            version, fips = 1, False
+            version = 1
+            fips = False
         case ["SWMTKN", "2", ("0" | "1") as flag, digest, secret]:
-            version, fips = 2, flag == "1"
+            version = 2
+            fips = flag == "1"
         case _:
             raise InvalidSpec(INVALID)
     # Lengths are in bytes.

@@ -165,7 +165,8 @@ def _verify_chain(chain: bytes, trust: bytes) -> VerifiedSubject | str:
     Cached: where many nodes share a process, each chain is checked once.
     """
     try:
-        presented, roots = parse_chain(chain), parse_chain(trust)
+        presented = parse_chain(chain)
+        roots = parse_chain(trust)
         if len(presented) > MAX_CHAIN:
             return "the chain of certificates is too long"
         path = _find_path_to_root(presented, roots)

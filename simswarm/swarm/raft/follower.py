@@ -58,7 +58,8 @@ def on_append(raft: Raft, message: AppendEntries) -> None:
 def on_snapshot(raft: Raft, message: InstallSnapshot) -> None:
     """Install the leader's snapshot, which replaces entries that the leader has compacted."""
     record_leader_contact(raft, message.source)
-    log, snapshot = raft.log, message.snapshot
+    log = raft.log
+    snapshot = message.snapshot
     if snapshot.index <= log.committed:
         # A stale snapshot: this member has already committed every entry that it covers.
         _acknowledge_append(raft, message.source, log.committed)
@@ -151,7 +152,8 @@ def _has_valid_entries(message: AppendEntries) -> bool:
 
     Indexes must be consecutive. Terms must not decrease, or exceed the term of the request.
     """
-    index, term = message.previous_index, message.previous_term
+    index = message.previous_index
+    term = message.previous_term
     for entry in message.entries:
         index += 1
         if entry.index != index or entry.term < term or entry.term > message.term:

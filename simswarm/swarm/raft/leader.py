@@ -117,7 +117,8 @@ def replicate(raft: Raft, *, send_commit: bool) -> None:
 
 def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
     """Handle a follower's acknowledgement or rejection of an append of this term."""
-    progress, log = raft.progress[message.source], raft.log
+    progress = raft.progress[message.source]
+    log = raft.log
     if message.index > log.last_index:
         raft.ignored += 1
         return
@@ -160,7 +161,8 @@ def on_heartbeat_reply(raft: Raft, message: LeaderHeartbeatReply) -> None:
 
 def on_persisted(raft: Raft) -> None:
     """Update the leader's own replication progress after entries have become durable."""
-    own, persisted = raft.progress[raft.id], raft.log.persisted
+    own = raft.progress[raft.id]
+    persisted = raft.log.persisted
     if raft.term_unwritten and raft.log.term_at(persisted) == raft.term:
         raft.term_unwritten = False
     if persisted > own.match:
@@ -243,7 +245,8 @@ def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
     """Send the next entries (none if the window is full); return False if nothing was sent."""
     if progress.paused:
         return False
-    log, previous = raft.log, progress.next - 1
+    log = raft.log
+    previous = progress.next - 1
     previous_term = log.term_at(previous)
     if previous_term is None:
         return _send_snapshot(raft, peer, progress)
@@ -299,7 +302,9 @@ def _maybe_expire_snapshot(raft: Raft, progress: Progress) -> bool:
 
 
 def _send_heartbeats(raft: Raft) -> None:
-    term, own, committed = raft.term, raft.id, raft.log.committed
+    term = raft.term
+    own = raft.id
+    committed = raft.log.committed
     for peer in raft.peers:
         progress = raft.progress[peer]
         # Cap the commit index at `match`: the rest of the follower's log may differ.

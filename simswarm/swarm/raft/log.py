@@ -89,14 +89,16 @@ class Log:
     def _start_from_snapshot(self, snapshot: Snapshot, entries: Sequence[Entry]) -> Sequence[Entry]:
         first = entries[0].index if entries else snapshot.index + 1
         if first > snapshot.index:
-            self.compacted_index, self.compacted_term = snapshot.index, snapshot.term
+            self.compacted_index = snapshot.index
+            self.compacted_term = snapshot.term
             return entries
         if not after_snapshot(entries, snapshot):
             raise StorageCorrupt(f"the log does not agree with the snapshot at {snapshot.index}")
         if first == 1:
             return entries
         # Keep older entries for slow followers. The first one only gives the term before the rest.
-        self.compacted_index, self.compacted_term = first, entries[0].term
+        self.compacted_index = first
+        self.compacted_term = entries[0].term
         return entries[1:]
 
     @property
@@ -176,7 +178,8 @@ class Log:
             index: The index at which to start searching backward.
             term: The other log's term at `index`.
         """
-        compacted, entries = self.compacted_index, self._entries
+        compacted = self.compacted_index
+        entries = self._entries
         index = max(0, min(index, self.last_index))
         while index > compacted and entries[index - compacted - 1].term > term:
             index -= 1
@@ -226,7 +229,8 @@ class Log:
             entries: Consecutive entries. The caller must have checked that the entry before the
                 first one matches the leader's.
         """
-        own, compacted = self._entries, self.compacted_index
+        own = self._entries
+        compacted = self.compacted_index
         for position, entry in enumerate(entries):
             index = entry.index
             if index <= self.last_index and own[index - compacted - 1].term != entry.term:
@@ -314,7 +318,8 @@ class Log:
         for write in self._writes:
             write.durable_index = min(write.durable_index, self.committed)
         self._entries.clear()
-        self.compacted_index, self.compacted_term = snapshot.index, snapshot.term
+        self.compacted_index = snapshot.index
+        self.compacted_term = snapshot.term
         self.committed = self.applied = self.last_index = self.submitted_index = snapshot.index
 
     def submit_snapshot(self, snapshot: Snapshot) -> None:
@@ -344,7 +349,8 @@ class Log:
 
     def check_invariants(self) -> None:
         """Assert that the log's indexes are consistent, in constant time."""
-        last, entries = self.last_index, self._entries
+        last = self.last_index
+        entries = self._entries
         assert last == self.compacted_index + len(entries)
         assert self.compacted_index <= self.applied <= self.committed <= last
         assert self.persisted <= self.submitted_index <= last

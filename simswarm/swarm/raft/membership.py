@@ -157,7 +157,8 @@ def _apply_member_changes(
     membership: Membership, changes: tuple[MemberChange, ...]
 ) -> tuple[tuple[RaftID, ...], tuple[RaftID, ...]]:
     """Apply member changes, and return the resulting voters and learners."""
-    voters, learners = list(membership.voters), list(membership.learners)
+    voters = list(membership.voters)
+    learners = list(membership.learners)
     affected_ids = frozenset(item.id for item in changes)
     if len(affected_ids) != len(changes):
         raise InvalidSpec("raft: a member is changed twice at once")

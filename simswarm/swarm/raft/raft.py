@@ -290,7 +290,8 @@ class Raft:
         """Create and delete `Progress` records so that they match the active configuration."""
         next_index = self.log.last_index + 1
         window = self.config.max_inflight
-        old_progress, self.progress = self.progress, {}
+        old_progress = self.progress
+        self.progress = {}
         for id in sorted((self.id, *self.peers)):
             progress = old_progress.get(id)
             if progress is None:

@@ -186,7 +186,8 @@ class RawNode:
         Returns:
             The snapshot, which the application must persist.
         """
-        raft, log = self.raft, self.raft.log
+        raft = self.raft
+        log = self.raft.log
         assert log.applied > 0, "cannot snapshot before an entry is applied"
         assert raft.pending_snapshot is None, "the leader's pending snapshot must be loaded first"
         term = log.term_at(log.applied)
@@ -337,7 +338,8 @@ class RawNode:
         )
 
     def _has_state_changed(self) -> bool:
-        raft, stored = self.raft, self._stored
+        raft = self.raft
+        stored = self._stored
         return (
             raft.term != stored.term
             or raft.vote != stored.vote
@@ -360,8 +362,10 @@ class RawNode:
             # index: hold it back until the next batch.
             leader.replicate(raft, send_commit=not committed)
         entries = log.take_unwritten()
-        messages, raft.messages = tuple(raft.messages), []
-        hard_state, soft = self._take_hard_state(entries), self._take_soft_state()
+        messages = tuple(raft.messages)
+        raft.messages = []
+        hard_state = self._take_hard_state(entries)
+        soft = self._take_soft_state()
         if raft.needs_slow_path or (raft.has_confirmed_reads and committed):
             raft.needs_slow_path = False
             states = reads.take_finished_reads(raft)
@@ -380,13 +384,15 @@ class RawNode:
         reconfigure.leave_joint(raft)
         if raft.role is Role.LEADER:
             reads.confirm_waiting_reads(raft)
-        snapshot, raft.pending_snapshot = raft.pending_snapshot, None
+        snapshot = raft.pending_snapshot
+        raft.pending_snapshot = None
         if snapshot is not None:
             raft.log.submit_snapshot(snapshot)
         return snapshot
 
     def _take_hard_state(self, entries: tuple[Entry, ...]) -> HardState | None:
-        raft, stored = self.raft, self._stored
+        raft = self.raft
+        stored = self._stored
         commit = raft.log.committed
         # A higher commit index is written along with entries, never on its own.
         if (
@@ -400,7 +406,8 @@ class RawNode:
 
     def _take_soft_state(self) -> SoftState | None:
         raft = self.raft
-        before, self._soft = self._soft, SoftState(raft.role, raft.leader, raft.term)
+        before = self._soft
+        self._soft = SoftState(raft.role, raft.leader, raft.term)
         return None if self._soft == before else self._soft
 
     def check_invariants(self) -> None:

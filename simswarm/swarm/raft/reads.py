@@ -138,7 +138,8 @@ def confirm_waiting_reads(raft: Raft) -> None:
 
 def take_finished_reads(raft: Raft) -> tuple[ReadState, ...]:
     """Remove and return the reads that have failed or whose read index has been applied."""
-    reads, applied = raft.reads, raft.log.applied
+    reads = raft.reads
+    applied = raft.log.applied
     results = [ReadState(request, None) for request in reads.failed]
     results += [ReadState(request, index) for index, request in reads.confirmed if index <= applied]
     reads.failed = []
@@ -167,7 +168,8 @@ def _begin_probe_round(raft: Raft) -> None:
     reads = raft.reads
     pending: tuple[PendingRead, ...] = ()
     if _has_committed_in_term(raft):
-        pending, reads.waiting = tuple(reads.waiting), []
+        pending = tuple(reads.waiting)
+        reads.waiting = []
     reads.number += 1
     reads.rounds.append(Round(reads.number, raft.log.committed, _get_elapsed_ticks(raft), pending))
     raft.progress[raft.id].read_round = reads.number

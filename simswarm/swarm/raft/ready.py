@@ -82,7 +82,8 @@ class Reads:
         ] + self.waiting
         self.failed += [read.request for read in pending if read.source == own_id]
         self.failed += self.forwarded
-        self.waiting, self.forwarded = [], []
+        self.waiting = []
+        self.forwarded = []
         self.rounds.clear()
         self.number = self.last_revoked_round = self.missed_ticks = 0
         self.lease_from = NO_LEASE

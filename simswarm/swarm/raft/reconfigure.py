@@ -93,7 +93,8 @@ def force_new_cluster(raft: Raft) -> bool:
     entry of its own, so that a restart never finds a joint configuration. These entries count as
     committed as soon as they are written.
     """
-    membership, log = raft.membership, raft.log
+    membership = raft.membership
+    log = raft.log
     if not raft.is_voter or membership.outgoing:
         return False
     raft.become_follower(raft.term + 1, NO_LEADER)

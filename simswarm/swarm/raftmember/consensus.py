@@ -141,7 +141,8 @@ class Consensus:
             self.keys = DataKeyManager(disk, settings.unlock, out, entropy.fork("keys"))
         else:
             self.keys = NoEncryption()
-        interval, keep = settings.snapshot_interval, settings.snapshot_keep
+        interval = settings.snapshot_interval
+        keep = settings.snapshot_keep
         self.snapshots = Snapshotter(disk, self.keys, out, _SLICE, interval, keep)
         self.wal = WriteAheadLog(out, self.keys.encrypter, settings.segment_bytes)
         self._recover_from_disk(settings, disk, entropy)
@@ -301,13 +302,15 @@ class Consensus:
                 if term == self.raw.raft.term:
                     self.raw.report_snapshot(peer, arrived=arrived)
             case MemberRemoved(_, target) if target == self.raw.raft.id:
-                self._removed, self._is_removal_unconfirmed = True, False
+                self._removed = True
+                self._is_removal_unconfirmed = False
 
     def _accept_sender(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
         """Return True if the sender is a member, or may be a new member that is not known yet."""
         if self._leases:
             self._report_missed_ticks()
-        group, peer = self.group, message.source
+        group = self.group
+        peer = message.source
         known = group.find_id_by_address(source)
         if known != peer:
             if known is not None or not self._dynamic or peer in group.members:
@@ -440,7 +443,9 @@ class Consensus:
         self._processing = True
         if self._leases:
             self._report_missed_ticks()
-        raw, raft, had_ready = self.raw, self.raw.raft, False
+        raw = self.raw
+        raft = self.raw.raft
+        had_ready = False
         while not self.halted:
             if raft.fatal_error:
                 self.halt(f"raft: {raft.fatal_error}")
@@ -476,11 +481,14 @@ class Consensus:
 
     def _resume_deferred_disk_work(self) -> None:
         """Resume the snapshots, log restarts and key rotations that waited for log writes."""
-        wal, snapshots, keys = self.wal, self.snapshots, self.keys
+        wal = self.wal
+        snapshots = self.snapshots
+        keys = self.keys
         snapshots.write_if_ready()
         if wal.is_deferring and snapshots.installed is not None and not wal.barrier:
             wal.restart(snapshots.installed)
-            deferred_messages, self._deferred_messages = self._deferred_messages, []
+            deferred_messages = self._deferred_messages
+            self._deferred_messages = []
             for outgoing in deferred_messages:
                 self.send(outgoing)
         if keys.rewrite_due and not wal.barrier and not wal.is_deferring:
@@ -524,9 +532,11 @@ class Consensus:
         if self.halted:
             return None
         if raft.role is Role.LEADER:
-            elapsed, ticks = raft.heartbeat_elapsed, raft.config.heartbeat_ticks
+            elapsed = raft.heartbeat_elapsed
+            ticks = raft.config.heartbeat_ticks
         elif raft.is_voter:
-            elapsed, ticks = raft.election_elapsed, raft.election_timeout
+            elapsed = raft.election_elapsed
+            ticks = raft.election_timeout
         else:
             return None
         later_ticks = max(ticks - elapsed - 1, 0)
@@ -566,7 +576,8 @@ class Consensus:
 
     def send(self, outgoing: Outgoing) -> None:
         """Send a Raft message, after all pending writes if it is marked `durable_first`."""
-        message, after = outgoing.message, 0
+        message = outgoing.message
+        after = 0
         if outgoing.durable_first:
             if self.wal.deferred is not None:
                 self._deferred_messages.append(outgoing)
@@ -589,7 +600,9 @@ class Consensus:
         self._owner.on_soft_state(soft)
 
     def _apply_committed_entries(self, committed: Sequence[Entry]) -> None:
-        last, state_machine, snapshots = committed[-1], self._state_machine, self.snapshots
+        last = committed[-1]
+        state_machine = self._state_machine
+        snapshots = self.snapshots
         if self._records and self._role is Role.LEADER:
             self._out.observe("raft.commit", index=last.index, term=last.term)
         for entry in committed:
@@ -613,7 +626,8 @@ class Consensus:
         before = self.membership
         after = self.membership = self.group.change(before, decode_change(entry.data))
         if not self._removed and self.raw.raft.id in self.group.removed:
-            self._removed, self._is_removal_unconfirmed = True, self._role is Role.LEADER
+            self._removed = True
+            self._is_removal_unconfirmed = self._role is Role.LEADER
         self._owner.on_members_changed()
         if self._role is Role.LEADER:
             self._trace_membership_change(before, after)
@@ -628,7 +642,8 @@ class Consensus:
         previous_term = self._term if role is self._role else None
         steps_down = self._role is Role.LEADER and role is not Role.LEADER
         cause, subject = self._explain_step_down(term) if steps_down else (None, None)
-        self._role, self._term = role, term
+        self._role = role
+        self._term = term
         known = self.group.members.get(leader)
         self._out.observe(
             "raft.role",

@@ -310,7 +310,8 @@ def diff_memberships(before: Membership, after: Membership) -> Iterator[tuple[Ra
 
     The members are yielded in order of id.
     """
-    old_ids, new_ids = memberships.member_ids(before), memberships.member_ids(after)
+    old_ids = memberships.member_ids(before)
+    new_ids = memberships.member_ids(after)
     for raft_id in sorted(frozenset(old_ids + new_ids)):
         if raft_id not in new_ids:
             yield raft_id, "remove"

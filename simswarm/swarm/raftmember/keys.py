@@ -38,7 +38,8 @@ from simswarm.swarm.pki.encryption import PLAIN, Encrypter, KeyEncrypter
 
 KEYS_FILE = "keys"
 KEYS_OWNER = "raft/keys"
-LOG_DIRECTORY, SNAPSHOT_DIRECTORY = "wal/", "snap/"
+LOG_DIRECTORY = "wal/"
+SNAPSHOT_DIRECTORY = "snap/"
 
 
 MEMBER_FILES = (KEYS_FILE, LOG_DIRECTORY, SNAPSHOT_DIRECTORY)

@@ -330,7 +330,8 @@ class Snapshotter:
         if interval != self._interval:
             self._interval = interval
             self.due = self._next_snapshot_index(max(self._files, default=0))
-        self._keep, self._older = keep, older
+        self._keep = keep
+        self._older = older
 
     # ── own snapshots ────────────────────────────────────────────────────────────────────────
 

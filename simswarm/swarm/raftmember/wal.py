@@ -246,7 +246,8 @@ class _LogReader:
                 self._set_hard_state(record)
 
     def _add_entry(self, entry: Entry) -> None:
-        index, next_index = entry.index, self._first + len(self._entries)
+        index = entry.index
+        next_index = self._first + len(self._entries)
         if index == next_index:
             self._entries.append(entry)
             return
@@ -398,11 +399,9 @@ class WriteAheadLog:
         that are not needed are deleted.
         """
         self._heads = list(stored.segments)
-        self._chain, self._next_index, self._hard = (
-            stored.chain,
-            stored.next_index,
-            stored.hard_state,
-        )
+        self._chain = stored.chain
+        self._next_index = stored.next_index
+        self._hard = stored.hard_state
         if self._heads:
             self._segment_number = self._heads[-1].number
             self._file = segment_file_name(self._segment_number)
@@ -423,7 +422,8 @@ class WriteAheadLog:
         if self.deferred is not None:
             self.deferred.add_batch(payloads, entries, hard_state)
             return
-        mode, records = WriteMode.APPEND, []
+        mode = WriteMode.APPEND
+        records = []
         if self._size >= self._limit and not self.pending_writes:
             mode = WriteMode.REPLACE
             records.append(self._start_new_segment(self._next_index, starts=not self._heads))
@@ -447,13 +447,15 @@ class WriteAheadLog:
         The snapshot must be durable, and no write in progress.
         """
         assert not self.pending_writes, "cannot start a segment while writes are pending"
-        deferred, self.deferred = self.deferred, None
+        deferred = self.deferred
+        self.deferred = None
         obsolete = self.segments
         payloads: list[bytes] = []
         last_entries: tuple[EntryID, ...] = ()
         self._next_index = snapshot.index + 1
         if deferred is not None:
-            payloads, last_entries = deferred.payloads, tuple(deferred.last_entries)
+            payloads = deferred.payloads
+            last_entries = tuple(deferred.last_entries)
         self._chain = 0
         self._heads.clear()
         records = [self._start_new_segment(self._next_index, starts=True)]
@@ -543,7 +545,8 @@ class WriteAheadLog:
         record = self._encrypter.encrypt(
             _encode_head(head), record_context(self._segment_number, 0)
         )
-        self._count, self._size = 1, len(record)
+        self._count = 1
+        self._size = len(record)
         return record
 
     def _encrypt_batch(self, payloads: Sequence[bytes]) -> bytes:

@@ -253,7 +253,8 @@ class Store:
 
     def _notify_watchers(self, changes: Sequence[Change], index: int) -> None:
         # All watchers see this entry before any write runs on it.
-        pumping, self._pumping = self._pumping, True
+        pumping = self._pumping
+        self._pumping = True
         for watcher in self.watchers:
             watcher.on_changes(changes, index)
         self._pumping = pumping
@@ -280,7 +281,8 @@ class Store:
 
     def _complete_in_flight_write(self, error: SimswarmError | None) -> None:
         assert self._in_flight is not None
-        (write, owner), self._in_flight = self._in_flight, None
+        (write, owner) = self._in_flight
+        self._in_flight = None
         self._notify_owner(write, owner, Outcome(error, self.index))
 
     def refuse(self, error: SimswarmError) -> None:
@@ -316,7 +318,8 @@ class Store:
         """
         assert index > self.index, "the snapshot must be newer than the store"
         assert self._in_flight is None, "cannot restore while a write is in flight"
-        before, self._tables = self._tables, Tables()
+        before = self._tables
+        self._tables = Tables()
         for item in objects:
             self._tables.table(type(item)).put(item)
         self.index = index

@@ -291,7 +291,8 @@ class Tables:
             old, new = before._tables[kind]._rows, table._rows
             deletions += [Deleted(old[id]) for id in sorted(old) if id not in new]
             for id in sorted(new):
-                item, previous = new[id], old.get(id)
+                item = new[id]
+                previous = old.get(id)
                 if previous is None:
                     upserts.append(Created(item))
                 elif previous != item:

@@ -172,8 +172,10 @@ class Admission:
     def __init__(self, key: bytes, limits: Limits) -> None:
         self._key = key
         self._ports: list[Port] = []
-        self._silent, self._waiting = Group(limits.silent), Group(limits.waiting)
-        self._untrusted, self._expected = Group(limits.untrusted), Group(limits.expected)
+        self._silent = Group(limits.silent)
+        self._waiting = Group(limits.waiting)
+        self._untrusted = Group(limits.untrusted)
+        self._expected = Group(limits.expected)
         self._next_handshake: asyncio.TimerHandle | None = None
         self._next_check: asyncio.TimerHandle | None = None
 

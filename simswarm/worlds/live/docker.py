@@ -80,8 +80,12 @@ CALL_TIMEOUT_SECONDS = 100
 A stop call additionally gets the container's grace period.
 """
 
-SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
-SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
+SWARM = "simswarm.swarm"
+NODE = "simswarm.swarm.node"
+TASK = "simswarm.task"
+SERVICE = "simswarm.service"
+SLOT = "simswarm.slot"
+IMAGE = "simswarm.image"
 CHECKED = "simswarm.checked"
 _CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError)
 _ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
@@ -398,7 +402,8 @@ class DockerEngine(QueuedEngine):
     def _on_event(self, event: dict[str, Any]) -> None:
         action: str = event["Action"]
         actor = event["Actor"]
-        container, labels = actor["ID"], actor["Attributes"]
+        container = actor["ID"]
+        labels = actor["Attributes"]
         config = _config_from_labels(labels)
         if action in _ACTIONS:
             code = int(labels.get("exitCode", 0)) if action == "die" else None
@@ -513,7 +518,8 @@ class _EventStream:
 
     def _close_socket(self) -> None:
         """Close the socket; the library's `close` only shuts it down."""
-        stream, self._open = self._open, None
+        stream = self._open
+        self._open = None
         response = getattr(stream, "_response", None)
         if response is not None:
             with contextlib.suppress(Exception):  # It may be broken already.

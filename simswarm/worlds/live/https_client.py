@@ -87,7 +87,8 @@ async def _read_response(reader: asyncio.StreamReader, post: Post) -> Posted:
     protocol, status, *_ = [*head.split(b"\r\n")[0].split(), b"", b""]
     if not protocol.startswith(b"HTTP/1.") or not status.isdigit():
         raise ValueError("malformed HTTP response")
-    parts, left = [], post.max_response_bytes
+    parts = []
+    left = post.max_response_bytes
     while left and (part := await reader.read(left)):
         parts.append(part)
         left -= len(part)

@@ -58,7 +58,8 @@ class ConnectionLimit:
                 min(self._open.values(), key=lambda other: (other.is_used, other.active_at))
             )
         connection = _TrackedConnection(fileno=accepted.detach())
-        connection.connections, connection.active_at = self, time.monotonic()
+        connection.connections = self
+        connection.active_at = time.monotonic()
         self._open[connection.fileno()] = connection
         if self._next_check is None:
             self._shut_down_idle_connections()
@@ -117,7 +118,8 @@ class _TrackedConnection(socket.socket):
     is_used = False
 
     def _record_activity(self) -> None:
-        self.is_used, self.active_at = True, time.monotonic()
+        self.is_used = True
+        self.active_at = time.monotonic()
 
     def recv(self, *args: Any) -> bytes:
         self._record_activity()

@@ -100,7 +100,12 @@ MAX_SUPERVISORS = 8
 """The maximum number of control connections; they are closed if idle for `IDLE_SECONDS`."""
 IDLE_SECONDS = 24 * 3600
 MAX_LINE_BYTES = 64 * 1024 * 1024
-STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED, STRATEGY_FAILED = 0, 2, 3, 70, 74, 78
+STOPPED = 0
+START_FAILED = 2
+HALTED = 3
+BUG = 70
+TRACE_FAILED = 74
+STRATEGY_FAILED = 78
 
 
 class NodeProcess:
@@ -357,7 +362,8 @@ class NodeProcess:
         from simswarm.worlds.live.docker import DockerEngine
         from simswarm.worlds.live.overlay.networking import NodeNetworkManager
 
-        engine, hosts = self._engine, self._driver.transport.endpoints
+        engine = self._engine
+        hosts = self._driver.transport.endpoints
         assert isinstance(engine, DockerEngine), "overlay networks require a real Docker engine"
         networking = NodeNetworkManager(node, engine.client, self._endpoint[0], hosts)
         engine.set_networks_callback(networking.networks_of)

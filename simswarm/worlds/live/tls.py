@@ -51,7 +51,9 @@ class TLSContexts:
 
     def use(self, chain: bytes, key: bytes, trust: bytes) -> None:
         """Use this certificate and these roots for new connections."""
-        self.chain, self.trust, self._key = chain, trust, key
+        self.chain = chain
+        self.trust = trust
+        self._key = key
         self.client = _create_ssl_context(ssl.PROTOCOL_TLS_CLIENT)
         if trust:
             self.client.load_verify_locations(cadata=trust.decode("ascii"))
@@ -63,7 +65,8 @@ class TLSContexts:
             for server in (members, joiners):
                 server.num_tickets = 0  # TLS sessions are never resumed.
             _load_certificate_chain(chain, key, self.client, members, joiners)
-            self.for_members, self.for_joiners = members, joiners
+            self.for_members = members
+            self.for_joiners = joiners
 
     def create_external_client_context(self, trust: bytes) -> ssl.SSLContext:
         """Return a client context for external servers; it checks hostnames and allows TLS 1.2.
@@ -116,7 +119,8 @@ class TLSServerConnection(asyncio.Protocol):
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self.reader = asyncio.StreamReader(_CHUNK)
-        self._received, self._to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._received = ssl.MemoryBIO()
+        self._to_send = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._received, self._to_send, server_side=True)
         self._is_open = False
         self._transport: asyncio.Transport | None = None

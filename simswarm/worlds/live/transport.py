@@ -360,7 +360,8 @@ class Transport:
             if not has_leaf_certificate(greeting.chain, connection.certificate):
                 return  # The chain does not match the certificate of the TLS handshake.
             pending.leave()
-            name, channel = greeting.name, greeting.channel
+            name = greeting.name
+            channel = greeting.channel
             if self._gossip_port:
                 self._close_stale_peer_connections(name, time.monotonic_ns() - greeting.age)
             node_id, unit = connection.subject
@@ -482,7 +483,8 @@ class _PeerCarrier:
         """Write a frame; wait if the peer doesn't read."""
         if self._writer is None:
             reader, writer = await self._transport.connect(self._target, self._channel)
-            self._writer, self._opened_at = writer, time.monotonic_ns()
+            self._writer = writer
+            self._opened_at = time.monotonic_ns()
             spawn(self._watch_connection(reader, writer))
         writer = self._writer
         writer.write(encode_frame(frame))

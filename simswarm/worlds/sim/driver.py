@@ -302,7 +302,8 @@ class Host:
         """Perform the effects that were deferred during a pause, then process the queued inputs."""
         if incarnation != self.port.incarnation or self.paused or self._serving:
             return
-        stalled, self._stalled = self._stalled, []
+        stalled = self._stalled
+        self._stalled = []
         self._perform(stalled)
         self._process_inbox()
 
@@ -318,7 +319,8 @@ class Host:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
         flow.on_frame_consumed()
-        source, verified = flow.source, flow.verified_peer
+        source = flow.source
+        verified = flow.verified_peer
         if verified.chain is not source.chain or verified.trust is not self.port.trust:
             wall = self.wall(self._env.now)
             verified = verify_peer(source.name, source.chain, self.port.trust, wall)
@@ -415,7 +417,9 @@ class Host:
     # ── steps ────────────────────────────────────────────────────────────────────────────────
 
     def _step(self, input: Input) -> None:
-        node, shared, t = self.node, self._shared, self._env.now
+        node = self.node
+        shared = self._shared
+        t = self._env.now
         assert node is not None, "can't step a node that is down"
         try:
             effects = node.step(input, self.clock.now(t))
@@ -456,7 +460,8 @@ class Host:
     def _record_step(self, input: Input | str, effects: list[Effect]) -> None:
         effect_reprs = tuple(repr(effect) for effect in effects)
         input_repr = input if isinstance(input, str) else repr(input)
-        digest, now = self._shared.digest, self._shared.env.now
+        digest = self._shared.digest
+        now = self._shared.env.now
         digest.records.append(StepRecord(digest.steps, now, self.name, input_repr, effect_reprs))
 
     # ── effects ──────────────────────────────────────────────────────────────────────────────
@@ -516,7 +521,8 @@ class Host:
         self._shared.recorder.record(self.name, observed.kind, observed.fields)
         if observed.kind == "net.malformed":
             fields = dict(observed.fields)
-            sender, reason = fields["source"], fields["message"]
+            sender = fields["source"]
+            reason = fields["message"]
             raise AssertionError(f"{self.name} can't decode a frame from {sender}: {reason}")
 
     def _trace_and_crash_node(self, lose: Lose, reason: str) -> None:
@@ -539,7 +545,8 @@ class Host:
             case Post():
                 self._shared.https_servers.post(self, effect)
             case UseCredentials(chain, _, trust):
-                self.port.chain, self.port.trust = chain, trust
+                self.port.chain = chain
+                self.port.trust = trust
             case _:
                 raise AssertionError(f"unexpected effect: {effect!r}")
 

@@ -79,7 +79,8 @@ class LogTap:
         recorded = self._logs.get(host.name)
         if recorded is None or recorded.member is not member:
             recorded = self._logs[host.name] = _RecordedLog(member)
-        raft, log = member.raw.raft, member.raw.raft.log
+        raft = member.raw.raft
+        log = member.raw.raft.log
         position = (
             log.last_index,
             log.last_term,
@@ -100,7 +101,8 @@ class LogTap:
             index: log.term_at(index) or 0 for index in range(last_match + 1, log.last_index + 1)
         }
         recorded.terms.update(added)
-        recorded.last_index, recorded.position = log.last_index, position
+        recorded.last_index = log.last_index
+        recorded.position = position
         fields = (
             ("from", last_match + 1),
             ("terms", tuple(added.values())),

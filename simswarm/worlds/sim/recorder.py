@@ -85,7 +85,8 @@ class Recorder:
         """Set the current time as t = 0."""
         assert self.origin is None, "the time origin (t = 0) has already been set"
         self.origin = self._env.now
-        buffered, self._buffer = self._buffer, []
+        buffered = self._buffer
+        self._buffer = []
         for at, node, kind, fields in buffered:
             self._store_and_publish(create_trace_record(at - self.origin, node, kind, fields))
 
@@ -93,7 +94,8 @@ class Recorder:
         """Move t = 0 later by `delay` and shift the existing records. Sinks aren't notified."""
         assert self.origin is not None, "the time origin (t = 0) has not been set yet"
         self.origin += delay
-        earlier, self.records = self.records, TraceStore()
+        earlier = self.records
+        self.records = TraceStore()
         for record in earlier:
             self.records.append(replace(record, t_ns=record.t_ns - delay))
 

@@ -36,7 +36,8 @@ class TraceStore(Sequence[TraceRecord]):
         self._newest.append(record)
         if len(self._newest) < BLOCK:
             return
-        block, self._newest = self._newest, []
+        block = self._newest
+        self._newest = []
         if len(self._memory_blocks) < self.blocks_in_memory:
             self._memory_blocks.append(block)
         else:

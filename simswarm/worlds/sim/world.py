@@ -373,7 +373,8 @@ class SimulatedWorld(World):
     def set_bound_ports(self, name: str, bound: frozenset[str]) -> None:
         """Set the ports, such as `80/tcp`, that containers outside the swarm publish on a node."""
         machine = self.host(name).engine.machine
-        machine.bound_ports, machine.list_task_ports = bound, partial(self.list_task_ports, name)
+        machine.bound_ports = bound
+        machine.list_task_ports = partial(self.list_task_ports, name)
 
     def list_task_ports(self, name: str, task_id: str) -> tuple[Port, ...]:
         """Return the host-mode ports of a task that is assigned to a node."""
@@ -458,7 +459,8 @@ class SimulatedWorld(World):
         `skew` and `jump` set the wall clock forward (back, if negative). `drift` changes the rate
         of the monotonic clock, in parts per billion (0: correct).
         """
-        host, timing = self.host(name), self._timings[name]
+        host = self.host(name)
+        timing = self._timings[name]
         host.clock.jump(skew + jump, self.env.now)
         timing.clock_offset += skew + jump
         if drift is not None:

@@ -13,7 +13,8 @@ from simswarm.scenario.loading.node_traits import list_host_ports
 
 def check_moving_address(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
     """Return a weakness if the only task of a service has taken its host port to another node."""
-    experiment, baseline = context.experiment, context.setup.baseline
+    experiment = context.experiment
+    baseline = context.setup.baseline
     # These experiments begin with the placement of the baseline.
     is_comparable = experiment == Patch() or (
         isinstance(experiment, Crash) and experiment == Crash(experiment.nodes)
@@ -22,7 +23,8 @@ def check_moving_address(context: Context, profile: Profile, effect: Effect) -> 
         return None
     if context.observation.seed != baseline.seed:
         return None
-    name, before = profile.name, baseline.services[profile.name].nodes
+    name = profile.name
+    before = baseline.services[profile.name].nodes
     if not effect.nodes or effect.nodes == before or has_assumed_nodes(context.setup, profile):
         return None
     if (cause := _describe_node_binding(context, profile)) is None:

@@ -34,7 +34,8 @@ from simswarm.swarm.base.time import SECOND
 
 def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Iterator[Weakness]:
     """Yield the weaknesses that lose or damage the data of a service."""
-    name, storage = profile.name, profile.storage
+    name = profile.name
+    storage = profile.storage
     is_deploy = context.experiment == Release(name, "good")
     if storage.is_volume_missing and is_deploy and effect.update == "completed":
         yield _report_missing_volume(profile)
@@ -84,14 +85,16 @@ def _has_only_local_data(profile: Profile) -> bool:
 
 
 def _report_missing_volume(profile: Profile) -> Weakness:
-    name, data = profile.name, profile.storage.data
+    name = profile.name
+    data = profile.storage.data
     message = f"{name} has no volume for its data, so it starts empty if its task is replaced"
     cause = "every deploy and restart creates a new container"
     if data.read_only_target:
         message = f"{name} can't write its data, because {data.read_only_target} is read-only"
         cause = "a server on a read-only mount fails to start, or keeps nothing"
     elif data.mounted and data.unmounted:
-        used, mounted = data.unmounted[0].path, data.mounted[0].path
+        used = data.unmounted[0].path
+        mounted = data.mounted[0].path
         message = f"{name} can lose its data in {used}, since its volume is at {mounted}"
         cause = "the data is on no volume of the service, so each new task starts empty"
         if data.image.refuses_other_versions:  # PostgreSQL 18 detects a mount at its old path.
@@ -109,9 +112,11 @@ def _report_missing_volume(profile: Profile) -> Weakness:
 
 
 def _report_missing_hostname(profile: Profile) -> Weakness:
-    lack, source = "no fixed hostname", "the host name"
+    lack = "no fixed hostname"
+    source = "the host name"
     if variable := profile.storage.changing_name_variable:
-        lack, source = "no fixed node name", variable
+        lack = "no fixed node name"
+        source = variable
     return Weakness(
         "data-left-behind",
         f"{profile.name} has {lack}, so it starts empty if its task is replaced",
@@ -169,7 +174,8 @@ def _check_other_writers(context: Context, profile: Profile, effect: Effect) -> 
         if other is None or other is profile:
             continue
         # Assumed labels may put services on one node that their constraints are meant to separate.
-        own, others = profile.spec.task.placement, other.spec.task.placement
+        own = profile.spec.task.placement
+        others = other.spec.task.placement
         may_share_node = (
             context.is_cluster_known
             or not (own.constraints and others.constraints)
@@ -226,7 +232,8 @@ def _report_doubled_up_replicas(context: Context, profile: Profile) -> Weakness:
 
 def _check_first_start(context: Context, profile: Profile) -> Weakness | None:
     """Return a weakness if a task is away from its existing data even before any fault."""
-    setup, name = context.setup, profile.name
+    setup = context.setup
+    name = profile.name
     data_nodes = setup.find_data_nodes(profile)
     if not data_nodes or setup.baseline is None:
         return None
@@ -243,7 +250,8 @@ def _check_first_start(context: Context, profile: Profile) -> Weakness | None:
 
 
 def _report_data_loss(context: Context, profile: Profile) -> Weakness:
-    name, data = profile.name, profile.storage.local
+    name = profile.name
+    data = profile.storage.local
     assumptions: tuple[str, ...] = ()
     message: str | ServiceImpact
     if unnamed := profile.storage.unnamed:

@@ -45,7 +45,8 @@ def find_weaknesses(context: Context) -> Iterator[tuple[str | None, Weakness]]:
 
     The service name is None if the weakness affects the whole swarm.
     """
-    experiment, observation = context.experiment, context.observation
+    experiment = context.experiment
+    observation = context.observation
     if isinstance(experiment, MemoryTest):
         yield from check_memory(context, experiment)
         return

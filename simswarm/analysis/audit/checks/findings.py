@@ -141,7 +141,8 @@ def build_finding(
 
 def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[float, ...]:
     """Return a sort key: severity, then databases, then client-facing services, then check."""
-    severity, kind = SEVERITIES.index(weakness.severity), get_args(Check).index(weakness.check)
+    severity = SEVERITIES.index(weakness.severity)
+    kind = get_args(Check).index(weakness.check)
     if profile is None:
         return severity, False, False, False, kind
     is_minor = weakness.severity == "data" and not profile.storage.is_database
@@ -156,7 +157,9 @@ def _compute_sort_key(weakness: Weakness, profile: Profile | None) -> tuple[floa
 def _build_reproducing_scenario(
     context: Context, service: str | None, weakness: Weakness, scenario: JsonObject
 ) -> str:
-    setup, experiment, observation = context.setup, context.experiment, context.observation
+    setup = context.setup
+    experiment = context.experiment
+    observation = context.observation
     expectation = weakness.expectation
     if expectation is None:
         assert service is not None

@@ -25,7 +25,8 @@ def check_image_tag(context: Context, profile: Profile, effect: Effect) -> Weakn
     """
     if context.experiment != Release(profile.name, "broken") or not effect.is_down:
         return None
-    image, data = profile.spec.task.container.image, profile.storage.data
+    image = profile.spec.task.container.image
+    data = profile.storage.data
     has_old_data = data.runs_server and data.persistent and not profile.storage.is_volume_missing
     if not (data.image.needs_manual_upgrade and has_old_data):
         return None

@@ -91,7 +91,8 @@ def _explain_node_dependence(setup: Setup, finding: Finding, profile: Profile) -
     # The downtime of a member is that of its quorum, which may depend on another member's node.
     if len(profile.quorum) > 1 and (reason := _explain_lost_quorum(setup, profile)):
         return reason
-    storage, task = profile.storage, profile.spec.task
+    storage = profile.storage
+    task = profile.spec.task
     down = f"down while the {'zone' if finding.check == 'single-zone' else 'node'}"
     if len(setup.nodes) < _QUORUM_SIZE and not task.placement.constraints:
         return _TWO_NODES

@@ -75,7 +75,8 @@ def _find_socket_owners(client: KnownService, services: Services) -> list[KnownS
     container = client.spec.task.container
     if proxies.detect_proxy_program(client) == "traefik":
         endpoint = read_provider(container, client.configs).endpoint_host
-        hosts, is_remote = [endpoint], bool(endpoint)
+        hosts = [endpoint]
+        is_remote = bool(endpoint)
     else:
         hosts = [
             mention.host
@@ -112,7 +113,8 @@ def _list_workers(setup: Setup, profile: Profile) -> list[str]:
 
 
 def _build_probe(setup: Setup, profile: Profile, client: KnownService | None) -> Probe:
-    name, workers = profile.name, _list_workers(setup, profile)
+    name = profile.name
+    workers = _list_workers(setup, profile)
     managers = [node for node in profile.nodes if node not in workers]
     runs = "can run" if managers else "can only run"
     if client is None:

@@ -78,8 +78,10 @@ def check_memory(context: Context, test: MemoryTest) -> Iterator[tuple[str, Weak
 
 
 def _report_kill(context: Context, test: MemoryTest, kill: OomKill) -> Weakness:
-    name, spec = kill.service, context.setup.profiles[kill.service].spec
-    used, available = format_size(kill.used), format_size(kill.available)
+    name = kill.service
+    spec = context.setup.profiles[kill.service].spec
+    used = format_size(kill.used)
+    available = format_size(kill.available)
     assumptions: tuple[str, ...] = ()
     if isinstance(context.setup.audit_input.scenario.behaviour(spec).memory, MemoryLeak):
         assumptions = (f"the containers of {name} have run long enough to grow to {used}",)

@@ -80,7 +80,8 @@ def _report_lack_of_room(crash: Crash, name: str, effect: Effect) -> Weakness:
 
 
 def _report_single_failure_domain(context: Context, crash: Crash, profile: Profile) -> Weakness:
-    down, assumptions = f"{profile.name} is down until", list_node_assumptions(context, profile)
+    down = f"{profile.name} is down until"
+    assumptions = list_node_assumptions(context, profile)
     if len(profile.nodes) == 1:
         message = f"{down} its failed node returns"
         return Weakness(
@@ -93,7 +94,8 @@ def _report_single_failure_domain(context: Context, crash: Crash, profile: Profi
 def _report_failover_downtime(
     context: Context, crash: Crash, profile: Profile, effect: Effect
 ) -> Weakness:
-    name, check = profile.name, _classify_replica_loss(crash, profile)
+    name = profile.name
+    check = _classify_replica_loss(crash, profile)
     seconds = compute_downtime(effect)
     length = "indefinitely" if seconds == INDEFINITE else f"for {format_seconds(seconds)}"
     message = f"{name} is down {length} when {crash.description} fails"
@@ -112,7 +114,8 @@ def _report_failover_downtime(
                 f"{format_seconds(usual)} after a node failure "
                 f"({format_seconds(seconds)} if that node is the leader)"
             )
-        message, cause = f"{name} is down for {downtime}", _SINGLE_REPLICA_CAUSE
+        message = f"{name} is down for {downtime}"
+        cause = _SINGLE_REPLICA_CAUSE
     elif check == "patching":
         cause = "maintenance leaves all replicas on that node, and Swarm does not rebalance them"
     return Weakness(check, message, cause, REPLICAS_KEY, seconds, assumptions)

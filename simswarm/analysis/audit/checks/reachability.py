@@ -179,7 +179,8 @@ def _probe_traefik(setup: Setup, services: Services) -> Iterator[Probe]:
             routed = [other for other in services if proxies.find_routing_label(proxy, other)]
             if not routed:
                 continue
-            backend, message = routed[0], f"{proxy.name} has no routes, so every request fails"
+            backend = routed[0]
+            message = f"{proxy.name} has no routes, so every request fails"
         else:
             message = f"{proxy.name} can't pass requests to {backend.name}"
         keys = tuple(map(str, mistake.path))

@@ -157,7 +157,9 @@ def _depends_on_assumed_labels(setup: Setup, reading: _Reading) -> bool:
 
 
 def _build_probe(reading: _Reading) -> Probe:
-    name, data, writers = reading.reader.name, reading.data, reading.writer_names
+    name = reading.reader.name
+    data = reading.data
+    writers = reading.writer_names
     assumptions: tuple[str, ...] = ()
     if data.kind == "directory":
         assumptions = ("the directory is not on shared storage (audit.shared)",)

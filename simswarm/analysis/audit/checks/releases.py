@@ -48,16 +48,15 @@ def check_broken_release(context: Context, profile: Profile, effect: Effect) -> 
         "the new version never accepts connections, and exits after "
         f"{format_seconds(BROKEN_RELEASE_LIFETIME / SECOND)}"
     )
-    cause, assumptions = (
-        _explain_broken_release(profile, effect),
-        (broken, *list_health_assumptions(profile)),
-    )
+    cause = _explain_broken_release(profile, effect)
+    assumptions = (broken, *list_health_assumptions(profile))
     return Weakness("broken-release", message, cause, UPDATE_KEY, seconds, assumptions)
 
 
 def check_good_release(context: Context, profile: Profile, effect: Effect) -> Weakness | None:
     """Return a weakness if a good release gets stuck or causes failed requests."""
-    name, seconds = profile.name, compute_downtime(effect)
+    name = profile.name
+    seconds = compute_downtime(effect)
     is_certain = is_lack_of_room_certain(context.setup.audit_input, profile)
     if effect.update == "updating" and effect.pending and is_certain:
         return _report_stuck_update(name, effect, "never completes")
@@ -70,10 +69,8 @@ def check_good_release(context: Context, profile: Profile, effect: Effect) -> We
         assumption + _describe_other_start_times(context, name)
         for assumption in list_start_assumptions(profile)
     )
-    cause, assumptions = (
-        _explain_failed_requests(profile, effect),
-        (*start, *list_health_assumptions(profile)),
-    )
+    cause = _explain_failed_requests(profile, effect)
+    assumptions = (*start, *list_health_assumptions(profile))
     return Weakness("deploy-loses-requests", message, cause, UPDATE_KEY, seconds, assumptions)
 
 
@@ -81,7 +78,8 @@ def check_release_on_one_node(context: Context, name: str) -> Iterator[tuple[str
     """Yield a service and its weakness if a good release gets stuck on a swarm of one node."""
     if context.observation.incomplete_reason:
         return
-    effect, setup = context.observation.services[name], context.setup
+    effect = context.observation.services[name]
+    setup = context.setup
     if effect.update == "updating" and effect.pending:
         managers = setup.audit_input.scenario.cluster.manager_names
         needs_manager = set(setup.profiles[name].nodes) <= set(managers)

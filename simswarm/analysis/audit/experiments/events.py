@@ -120,10 +120,8 @@ def _build_placement_events(
     """
     if not services:
         return
-    at, others = (
-        format_duration(setup.first_event_time),
-        [node for node in (*setup.nodes, *returned) if node not in nodes],
-    )
+    at = format_duration(setup.first_event_time)
+    others = [node for node in (*setup.nodes, *returned) if node not in nodes]
     yield {
         "at": at,
         "note": f"worst-case placement: {', '.join(services)} on {', '.join(nodes)}",

@@ -72,7 +72,8 @@ class Evidence:
     """Collects evidence from a run's containers and nodes that the injected fault took effect."""
 
     def __init__(self, fault: Fault | None, view: ClusterView) -> None:
-        self._fault, self._view = fault, view
+        self._fault = fault
+        self._view = view
         self._started_at: Instant | None = None
         self._listened_after: Duration | None = None
         self._elsewhere: set[str] = set()

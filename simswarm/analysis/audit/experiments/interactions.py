@@ -32,7 +32,9 @@ class Interactions:
     def __init__(
         self, scenario: Scenario, services: Services, profiles: Mapping[str, Profile]
     ) -> None:
-        self._scenario, self._services, self._profiles = scenario, services, profiles
+        self._scenario = scenario
+        self._services = services
+        self._profiles = profiles
 
     def find_involved(self, service: str, route: Route | None = None) -> frozenset[str]:
         """Return a service and all services that decide where and whether its tasks can run.

@@ -22,7 +22,8 @@ class JobRunner:
     """
 
     def __init__(self, pool: Executor, progress: Progress | None = None) -> None:
-        self._pool, self._progress = pool, progress
+        self._pool = pool
+        self._progress = progress
         self._observations: dict[Job, Observation] = {}
         self.phase = ""
         """The name of the audit's current phase, for the progress callback."""

@@ -175,7 +175,9 @@ def _find_update_pause(facts: ServiceFacts) -> Duration:
 
 class _Observer:
     def __init__(self, job: Job, runner: ScenarioRunner) -> None:
-        self._job, self._runner, self._view = job, runner, runner.state
+        self._job = job
+        self._runner = runner
+        self._view = runner.state
         self._without_quorum = Counter[str]()
         self._most_tasks = Counter[str]()
         self._evidence = Evidence(job.fault, self._view)
@@ -205,7 +207,8 @@ class _Observer:
         except WorkLimitExceeded as limit:
             gap = str(limit)
         if gap is not None:
-            self._incomplete_reason, self.is_conclusive = self._incomplete_reason or gap, False
+            self._incomplete_reason = self._incomplete_reason or gap
+            self.is_conclusive = False
 
     def _find_missing_effect(self) -> str | None:
         if self._runner.simulation.actions.patches.failures:
@@ -232,7 +235,8 @@ class _Observer:
         return None
 
     def _run_until_stable(self) -> None:
-        runner, view = self._runner, self._view
+        runner = self._runner
+        view = self._view
         changed_at = updated_at = 0
         containers = None
         has_patch = any(event.patch for event in runner.scenario.events)
@@ -240,11 +244,13 @@ class _Observer:
         while True:
             check_work_limit(runner, max_time)
             runner.advance(runner.end + STEP)
-            now, fault_at = runner.end, view.event_times.fired.get(FAULT)
+            now = runner.end
+            fault_at = view.event_times.fired.get(FAULT)
             self._evidence.collect(now, has_fired=fault_at is not None)
             if fault_at is not None and now > fault_at:
                 self._without_quorum.update(filter(self._has_lost_quorum, self._job.services))
-            before, containers = containers, self._get_container_states()
+            before = containers
+            containers = self._get_container_states()
             self._most_tasks |= Counter(
                 container.service for container in view.truth.containers.values()
             )
@@ -291,7 +297,8 @@ class _Observer:
 
     def _will_turn_unhealthy(self, facts: ServiceFacts) -> bool:
         """Return True if a service still serves, although its health check has begun to fail."""
-        view, health = self._view, facts.service.spec.task.container.health
+        view = self._view
+        health = facts.service.spec.task.container.health
         if not view.truth.serving[facts.name] or (health is not None and health.is_off):
             return False
         unmet = find_unmet_needs(view, facts.name)
@@ -339,7 +346,8 @@ class _Observer:
         return bool(members) and all(failure and failure.is_quorum_loss for failure in failures)
 
     def build_observation(self) -> Observation:
-        runner, view = self._runner, self._view
+        runner = self._runner
+        view = self._view
         fault_at = view.event_times.fired.get(FAULT, 0)
         missing = [
             name for name in self._job.services if name not in view.committed.services_by_name
@@ -376,8 +384,10 @@ class _Observer:
         self, outcomes: Mapping[str, ExpectationResult], fault_at: Instant
     ) -> dict[str, Effect]:
         """Return the effect on each observed service. `outcomes` are the expectations by name."""
-        runner, view = self._runner, self._view
-        short, unready = find_shortages(view, runner.world.trace), find_unready_services(view)
+        runner = self._runner
+        view = self._view
+        short = find_shortages(view, runner.world.trace)
+        unready = find_unready_services(view)
         requests = view.requests.log("customers")
         seconds_each = sum(flow.rate.interval for flow in runner.scenario.traffic) / SECOND
         data_checkers = {
@@ -391,7 +401,8 @@ class _Observer:
                 failed_needs[record.get("service")].add(record.get("name"))
         effects = {}
         for name in self._job.services:
-            service, up = view.committed.services_by_name[name], outcomes[f"{name} is up"].measured
+            service = view.committed.services_by_name[name]
+            up = outcomes[f"{name} is up"].measured
             is_member = bool(find_quorum_services(view, name))
             new_tasks = [
                 task

@@ -193,7 +193,8 @@ def _list_node_crashes(setup: Setup) -> Iterator[Crash]:
     Nodes with the same role and tasks are usually tested only once.
     """
     assert setup.baseline is not None
-    leader, cluster = setup.baseline.leader, setup.audit_input.scenario.cluster
+    leader = setup.baseline.leader
+    cluster = setup.audit_input.scenario.cluster
     equivalent = {
         (
             node == leader,

@@ -129,7 +129,8 @@ def build_scenario(setup: Setup, experiment: Experiment) -> JsonObject:
     """Return an experiment as a scenario without expectations."""
     if isinstance(experiment, Release) and experiment.kind == "one-node":
         setup = setup.on_one_node
-    audit_input, running = setup.audit_input, select_services(setup, experiment)
+    audit_input = setup.audit_input
+    running = select_services(setup, experiment)
     if len(running) < len(setup.profiles):
         known = [service for service in setup.services if service.name in running]
         audit_input = isolate_services(audit_input, known)
@@ -138,12 +139,14 @@ def build_scenario(setup: Setup, experiment: Experiment) -> JsonObject:
         services = dict.fromkeys(experiment.restarted, policy)
         audit_input = audit_input.with_override(services, {})
     data = audit_input.scenario_data
-    images, route = _build_images(setup, experiment), None
+    images = _build_images(setup, experiment)
+    route = None
     if isinstance(experiment, Release) and has_requests(setup, experiment):
         route = setup.profiles[experiment.service].route
     flow, on_route = (route.flow, route.applications) if route else (None, None)
     if isinstance(experiment, Probe) and (experiment.flow or experiment.applications):
-        flow, on_route = experiment.flow, experiment.applications
+        flow = experiment.flow
+        on_route = experiment.applications
     if isinstance(experiment, MemoryTest):
         experiment = experiment.fault
     node_states = () if needs_absent_nodes(setup, experiment) else setup.audit_input.node_states
@@ -233,10 +236,8 @@ def _build_release_image(
         keys |= {"data": list(facts.data), "volumes": list(facts.volumes)}
     listen = release.listen and format_duration(release.listen)
     if release.kind == "broken":
-        listen, keys["exit"] = (
-            "never",
-            {"after": format_duration(BROKEN_RELEASE_LIFETIME), "code": 1},
-        )
+        listen = "never"
+        keys["exit"] = {"after": format_duration(BROKEN_RELEASE_LIFETIME), "code": 1}
     if listen:
         keys |= dict.fromkeys(("listen", *(keys.keys() & {"healthy"})), listen)
     return keys

@@ -80,7 +80,8 @@ def _add_states(audit_input: AuditInput, data: JsonObject, states: Mapping[str, 
 def _choose_wanted_placement(before: Profile, after: Profile) -> ServiceSpec:
     """Return a spec whose constraints describe a node that the assumed cluster should have."""
     old, new = before.spec.task.placement.constraints, after.spec.task.placement.constraints
-    dropped, added = list(_list_pins(old, new)), list(_list_pins(new, old))
+    dropped = list(_list_pins(old, new))
+    added = list(_list_pins(new, old))
     is_still_named = after.is_pinned_by_name and not any("hostname" in text for text in added)
     if dropped and added and len(before.nodes) <= before.tasks and not is_still_named:
         old = tuple(text.replace("==", "!=", 1) for text in dropped)

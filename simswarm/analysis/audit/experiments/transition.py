@@ -107,14 +107,16 @@ class Transition:
 
     def build_job(self) -> Job:
         """Return the job that simulates the deploy."""
-        experiment, names = Deploy(), tuple(self.new.profiles)
+        experiment = Deploy()
+        names = tuple(self.new.profiles)
         expect = [expect_availability(self.new, experiment, name) for name in names]
         expect += [expect_data_kept(self.new, experiment, name) for name in self.changes]
         return Job(format_scenario_data(self.build_scenario() | {"expect": expect}), names)
 
     def build_scenario(self, images: JsonObject | None = None) -> JsonObject:
         """Return the deploy as a scenario without expectations, with further `images` if given."""
-        scenario, new = build_scenario(self.old, Deploy()), self.new.audit_input
+        scenario = build_scenario(self.old, Deploy())
+        new = self.new.audit_input
         if images:
             scenario["images"] = scenario.get("images", {}) | images
         start = self.old.first_event_time
@@ -166,7 +168,8 @@ def plan_transition(
     """
     converted = _find_converted_jobs(old, new)
     skipped = {spec.name for spec in new.scenario.services if spec.name not in audited}
-    old_names, new_names = ({*running} - skipped) | converted, {*audited} | converted
+    old_names = ({*running} - skipped) | converted
+    new_names = {*audited} | converted
     if not old_names or not new_names:
         return None
     old, new = _keep_services(old, old_names), _keep_services(new, new_names)
@@ -261,7 +264,8 @@ def _has_same_repository(change: Change) -> bool:
 
 def _place_on_known_nodes(old: AuditInput, profiles: Collection[Profile]) -> AuditInput:
     """Start old services on the node of their real task, or of their `cluster.existing` volume."""
-    cluster, overrides = old.scenario.cluster, {}
+    cluster = old.scenario.cluster
+    overrides = {}
     hostnames = {node.name: node.hostname for node in build_scheduler_nodes(cluster)}
     for profile in profiles:
         volumes = cluster.existing.volumes

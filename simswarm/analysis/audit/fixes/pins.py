@@ -41,9 +41,11 @@ def propose_data_fix(setup: Setup, profile: Profile, pin: Pin | None) -> Proposa
     if profile.storage.is_volume_missing or profile.storage.unnamed:
         return Proposal(f"back up the data, then restore it into a named volume {where}")
     if profile.storage.lacks_hostname:
-        setting, command = "hostname", "hostname"
+        setting = "hostname"
+        command = "hostname"
         if variable := profile.storage.changing_name_variable:
-            setting, command = variable, f"printenv {variable}"
+            setting = variable
+            command = f"printenv {variable}"
         return Proposal(
             f"set {setting} to the name that its container has now (docker exec CONTAINER "
             f"{command}), or any fixed name, if it isn't deployed yet; keep the volume {where}; "
@@ -146,10 +148,8 @@ def plan_node_pins(setup: Setup, services_losing_data: Sequence[str]) -> Iterato
         if any(_list_writers_read_by(setup, member, group) for member in group):
             continue  # It has to join those writers, wherever it runs now.
         assert setup.baseline is not None
-        label, now = (
-            _choose_node_pin_label(setup, group),
-            setup.baseline.services[group[0].name].nodes,
-        )
+        label = _choose_node_pin_label(setup, group)
+        now = setup.baseline.services[group[0].name].nodes
         # After an earlier audit, a node may have the label already.
         machines = setup.audit_input.scenario.cluster.machines
         labelled = [machine.name for machine in machines if label in dict(machine.labels)]
@@ -201,7 +201,8 @@ def _choose_node_pin_label(setup: Setup, group: Sequence[Profile]) -> str:
     The first digits cover only paths and variables. They show whether an earlier override belongs
     to this deployment, whose label must stay, or was copied with the project to start another.
     """
-    audit_input, profile = setup.audit_input, group[0]
+    audit_input = setup.audit_input
+    profile = group[0]
     origin = find_origin(audit_input.origins, profile.name)
     profiles = origin.select(setup.profiles)
     images = {key: service.spec.task.container.image for key, service in profiles.items()}

@@ -117,7 +117,8 @@ def _build_update_settings(
     """
     update = profile.spec.update or UpdateConfig(parallelism=1)
     keys: dict[tuple[str, ...], Any] = {}
-    parts, tradeoff = [], []
+    parts = []
+    tradeoff = []
 
     def set_update_key(key: str, value: str | float) -> None:
         keys[*UPDATE_KEY, key] = value

@@ -54,7 +54,8 @@ def try_proposals(
     runner: ExperimentRunner, setup: Setup, original: StackResults, proposed: Mapping[Key, Proposal]
 ) -> FixResults:
     """Test all proposed fixes together, and drop the fixes that are harmful or ineffective."""
-    audit_input, before = setup.audit_input, original.findings
+    audit_input = setup.audit_input
+    before = original.findings
     rules = audit_input.acceptance_rules
     advice = {key: proposal.description for key, proposal in proposed.items() if not proposal.keys}
     chosen = {
@@ -210,7 +211,8 @@ def _is_improvement(after: Finding, before: Finding) -> bool:
 
 def _find_fix_side_effects(original: StackResults, trial: StackResults) -> list[Finding]:
     """Return the findings that are new or more severe after the proposed fixes were applied."""
-    before, examined = original.findings, {None, *original.setup.profiles}
+    before = original.findings
+    examined = {None, *original.setup.profiles}
     return [
         finding
         for key, finding in trial.findings.items()

@@ -104,7 +104,8 @@ def _add_nodes_for_platforms(scenario: Scenario, counts: Sequence[Setting]) -> l
             if len(remaining) < len(confined):
                 key = f"cluster.{role}"
                 settings[key] = Setting(key, count, f"a constraint of {confined[0]}")
-                cluster, confined = grown, remaining
+                cluster = grown
+                confined = remaining
     return list(settings.values())
 
 

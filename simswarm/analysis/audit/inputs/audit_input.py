@@ -183,7 +183,8 @@ class AuditInput:
             services: The keys of the override, by service.
             labels: The node that gets each of these labels, with the value `true`.
         """
-        stacks, data = deepcopy(dict(self.stacks)), self.data
+        stacks = deepcopy(dict(self.stacks))
+        data = self.data
         for content in stacks.values():
             own = {
                 f"{prefix}{key}": key

@@ -122,7 +122,9 @@ class _FileReader:
     """Reader that adds the declarations of one stack file to those of the earlier files."""
 
     def __init__(self, source: Source, stack: LoadedStack, declarations: StackDeclarations) -> None:
-        self._source, self._stack, self._declarations = source, stack, declarations
+        self._source = source
+        self._stack = stack
+        self._declarations = declarations
         self._services = {
             spec.name.removeprefix(stack.prefix): spec.name for spec in stack.services
         }

@@ -111,7 +111,8 @@ def _inherit_health_check(
 
     As in Docker, each setting that the service leaves out is inherited separately.
     """
-    own, image = container.health or HealthCheck(), config.health
+    own = container.health or HealthCheck()
+    image = config.health
     if image is None or own.is_off:
         return {}
     keys: dict[str, object] = {}

@@ -80,14 +80,16 @@ def name_misaddressed_networks(audit_input: AuditInput, stack_name: str) -> Audi
     """
     if not stack_name:
         return audit_input
-    services, names = Services(audit_input.scenario), {}
+    services = Services(audit_input.scenario)
+    names = {}
     for wanted in _list_traefik_networks(services):
         key = services.match_network(wanted, services.stack_networks)
         if key is not None and wanted not in (key, add_stack_prefix(stack_name, key)):
             names[key] = add_stack_prefix(stack_name, key)
     if not names:
         return audit_input
-    stacks, data = _copy_stacks_for_names(audit_input), deepcopy(audit_input.data)
+    stacks = _copy_stacks_for_names(audit_input)
+    data = deepcopy(audit_input.data)
     if DEFAULT_NETWORK in names:  # It need not be declared.
         for _, file in list_stack_files(stacks):
             file["networks"] = {DEFAULT_NETWORK: {}, **(file.get("networks") or {})}

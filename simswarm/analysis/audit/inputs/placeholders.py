@@ -118,7 +118,8 @@ class _Filler:
         environment: Mapping[str, str],
         stack: str | None,
     ) -> None:
-        self._environment, self._stack = environment, stack
+        self._environment = environment
+        self._stack = stack
         self.uses: list[UnsetVariable] = []
         self._networks = [
             str(name)
@@ -213,7 +214,8 @@ class _Filler:
         *prefixes, last = _split_outside_variables(reference, "/")
         name, *tag = _split_outside_variables(last, ":")
         # In `${REGISTRY}postgres`, the variable ends with a slash or is empty.
-        variables, marked = self._list_unset(name), self._mark_gaps(name)
+        variables = self._list_unset(name)
+        marked = self._mark_gaps(name)
         is_prefixed = re.fullmatch(f"{_GAP}[a-z][^{_GAP}]*", marked) is not None
         if is_prefixed and _REGISTRY_VARIABLE.search(variables[0]):
             name = self._replace(name, "")

@@ -105,8 +105,10 @@ def read_audit_input(
     Raises:
         ScenarioError: A file is invalid or outside the project, or there is no service.
     """
-    on, variables = options.on, options.variables
-    files, newer_files = list_files(stacks), list_files(newer_stacks)
+    on = options.on
+    variables = options.variables
+    files = list_files(stacks)
+    newer_files = list_files(newer_stacks)
     flags = (value for value in variables.values() if isinstance(value, FlagValue))
     named = [*files, *newer_files, *dict.fromkeys(Path(flag.file) for flag in flags if flag.file)]
 
@@ -125,16 +127,19 @@ def read_audit_input(
                 f"files; to audit a stack file on its cluster, write --on {scenarios[0]}"
             )
         reading = read_untrusted_scenario(files[0], variables, confinement)
-        environment, name = reading.scenario, reading.scenario.name
+        environment = reading.scenario
+        name = reading.scenario.name
     else:
-        cluster_scenario, present = None, newer_stacks or stacks
+        cluster_scenario = None
+        present = newer_stacks or stacks
         if on is not None:
             cluster_scenario = _read_cluster_scenario(
                 on, present, variables, confine_to(on, *list_first_files(present))
             )
         search_paths = build_search_paths(stacks, newer_stacks)
         reading = _read_stack(stacks, cluster_scenario, variables, confinement, search_paths)
-        environment, name = cluster_scenario or reading.scenario, derive_default_name(str(files[0]))
+        environment = cluster_scenario or reading.scenario
+        name = derive_default_name(str(files[0]))
         if isinstance(stacks, Mapping):
             name = f"{len(present)}-stacks"
     require_spread(environment, "audit")

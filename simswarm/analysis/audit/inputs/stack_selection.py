@@ -146,7 +146,8 @@ def _match_stacks(
 
     A stack with a new name would start with empty volumes, so it is matched by its services.
     """
-    by_name, names = {stack.name: stack for stack in old}, {stack.name for stack in current}
+    by_name = {stack.name: stack for stack in old}
+    names = {stack.name for stack in current}
     spare = {stack: _read_service_keys(stack) for stack in old if stack.name not in names}
     matched = {}
     for stack in current:

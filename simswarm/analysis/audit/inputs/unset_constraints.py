@@ -27,7 +27,8 @@ def fill_constraints_from_cluster(
     available = [node for node in all_nodes if node.name not in audit_input.unavailable_nodes]
     filled: dict[str, str] = {}
     for spec in audit_input.scenario.services:
-        host, constraints = task_hosts.get(spec.name), spec.task.placement.constraints
+        host = task_hosts.get(spec.name)
+        constraints = spec.task.placement.constraints
         nodes = [node for node in available if node.hostname == host] or available
         for text in (text for text in constraints if text in unset and text not in filled):
             others = [filled.get(own, own) for own in constraints]

@@ -83,7 +83,8 @@ def find_project_root(file: Path) -> Path:
     or else the file's own directory.
     """
     # Links aren't followed here: whoever planted a link would choose the project.
-    path, home = Path(os.path.abspath(file)), real_path(Path(os.path.expanduser("~")))
+    path = Path(os.path.abspath(file))
+    home = real_path(Path(os.path.expanduser("~")))
     parents = [parent for parent in path.parents if real_path(parent) == parent]
     # The home directory has the user's credentials, even if it is a checkout of dotfiles.
     candidates = [parent for parent in parents if not home.is_relative_to(parent)]

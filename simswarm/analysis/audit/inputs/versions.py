@@ -51,7 +51,8 @@ def read_versions(
         ScenarioError: A file or a name is invalid, or a file is outside the project.
     """
     stacks = select_stacks(arguments, options)
-    files, old = list_files(stacks), None
+    files = list_files(stacks)
+    old = None
     current = _add_given_name(read_audit_input(stacks, options), arguments)
     current = _add_task_hosts(current, options, current.origins[0].given_name)
     current = name_misaddressed_networks(current, current.origins[0].given_name)

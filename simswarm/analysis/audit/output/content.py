@@ -137,7 +137,8 @@ def _list_fixes(report: Report, entries: Sequence[Entry]) -> Iterator[Detail]:
             by_advice.setdefault(entry.advice, []).append(entry.finding.service or "")
     for number, ((yaml, is_guarded), names) in enumerate(by_yaml.items()):
         condition = ", but only together with the pin to its data" if is_guarded else ""
-        label, verb = "" if pins or number else "fix", "then set" if pins else "set"
+        label = "" if pins or number else "fix"
+        verb = "then set" if pins else "set"
         yield Detail(label, f"{verb} for {', '.join(names)}{condition}:", yaml)
     label = "fix" if entries[0].is_actionable else "no safe fix"
     for advice, services in by_advice.items():

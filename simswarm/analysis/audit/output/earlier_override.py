@@ -64,7 +64,8 @@ class EarlierOverride:
 
     def _find_dropped_settings(self, audit_input: AuditInput, changes: Changes) -> Iterator[str]:
         for name, profile in build_profiles(audit_input).items():
-            spec, storage = profile.spec, profile.storage
+            spec = profile.spec
+            storage = profile.storage
             deploy = changes.override.get(name, {}).get("deploy", {})
             if name in self.labels and (storage.local or storage.read):
                 is_pinned = (

@@ -83,7 +83,8 @@ def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:
     """
     if not scenarios:
         return folder
-    first_name, numbers = folder.name, count(2)
+    first_name = folder.name
+    numbers = count(2)
     while _has_other_scenarios(folder, scenarios):
         folder = folder.with_name(f"{first_name}-{next(numbers)}")
     make_subfolder(folder.parent, folder.name)

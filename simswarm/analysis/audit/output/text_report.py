@@ -24,7 +24,8 @@ from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.files.problems import format_headline
 
 WIDTH = 110
-_INDENT, _VERDICT_INDENT = " " * 3, " " * 6
+_INDENT = " " * 3
+_VERDICT_INDENT = " " * 6
 
 
 @dataclass(frozen=True)
@@ -68,7 +69,8 @@ class TextReport:
 
     def format_next_steps(self, command: Sequence[str]) -> Iterator[str]:
         """Yield the hints after the verdict. `command` repeats the audit, if `--fix` may follow."""
-        report, first = self.report, next(iter(self.summary.shown), None)
+        report = self.report
+        first = next(iter(self.summary.shown), None)
         is_failing = first is not None and first.level == "error"
         if first is not None and is_failing and self.folder is not None:
             yield f"{_VERDICT_INDENT}Watch the first error:  {self._format_view(first.first)}"

@@ -38,7 +38,8 @@ def select_memory_usage(audit_input: AuditInput) -> dict[str, int]:
     A leak counts with its final size, which a run might take days to reach. If the nodes' sizes are
     assumed, only usage above a service's own limit is of interest.
     """
-    scenario, has_sizes = audit_input.scenario, bool(find_known_node_sizes(audit_input))
+    scenario = audit_input.scenario
+    has_sizes = bool(find_known_node_sizes(audit_input))
     return {
         find_matching_image_name(spec.task.container.image, scenario.images): peak
         for spec in scenario.services

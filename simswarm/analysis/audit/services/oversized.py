@@ -47,10 +47,8 @@ def find_oversized_services(audit_input: AuditInput) -> dict[str, str]:
     """
     reasons = {}
     for spec in audit_input.scenario.services:
-        replicas, first_probe = (
-            get_desired_task_count(spec.mode) or 0,
-            _compute_first_probe_delay(spec),
-        )
+        replicas = get_desired_task_count(spec.mode) or 0
+        first_probe = _compute_first_probe_delay(spec)
         if replicas > MAX_REPLICAS:
             reasons[spec.name] = (
                 f"has {replicas:,} replicas, and the limit is {MAX_REPLICAS}; "

@@ -166,13 +166,16 @@ class Profile:
 
 def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
-    scenario, services = audit_input.scenario, Services(audit_input.scenario)
-    routes, quorums = find_routes(audit_input, services), find_quorums(scenario, services)
+    scenario = audit_input.scenario
+    services = Services(audit_input.scenario)
+    routes = find_routes(audit_input, services)
+    quorums = find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
     nodes = list(build_scheduler_nodes(scenario.cluster))
     by_name = {}
     for service in services:
-        spec, route = service.spec, routes.get(service.name)
+        spec = service.spec
+        route = routes.get(service.name)
         container = spec.task.container
         image = scenario.behaviour(spec)
         state = scenario.applications.get(spec.name, Application()).state

@@ -71,7 +71,8 @@ def describe_reduced_quorums(scenario: Scenario, audited: Collection[str]) -> It
 
     The experiments would let such a quorum survive more failures than it does.
     """
-    services, quorums = Services(scenario), set()
+    services = Services(scenario)
+    quorums = set()
     for name, application in scenario.applications.items():
         if isinstance(application.state, Quorum):
             listed = map(services.find_preferring_exact_name, (name, *application.state.quorum))
@@ -94,7 +95,8 @@ def _count_members(service: KnownService) -> int:
 def _identify_cluster(service: KnownService) -> tuple[str, str] | None:
     """Return the program and the name of the cluster that a service joins, if that is evident."""
     container = service.spec.task.container
-    image, command = proxies.image_name(service), " ".join((*container.command, *container.args))
+    image = proxies.image_name(service)
+    command = " ".join((*container.command, *container.args))
     if "exporter" in image:
         return None
     for program, pattern in _CLUSTER_SETTINGS.items():
@@ -120,7 +122,8 @@ def _infer_members(
 
 def _find_numbered_peers(service: KnownService, services: Services) -> list[KnownService]:
     """Return the services with the same image whose names differ only in a number (zk1, zk2)."""
-    name, image = strip_digits(service.name), proxies.image_name(service)
+    name = strip_digits(service.name)
+    image = proxies.image_name(service)
     return [
         other
         for other in services

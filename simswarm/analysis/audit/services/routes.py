@@ -97,7 +97,8 @@ def _choose_resolve_mode(
     A proxy that can't find or reach a service loses requests all the time. An experiment would
     blame the deployment for those requests, so it uses settings with which the route works.
     """
-    poller, services = inferred.find_poller(proxy), inferred.services
+    poller = inferred.find_poller(proxy)
+    services = inferred.services
     if poller is None:
         written = inferred.applications.get(proxy, Application()).resolve
         return ("once" if written and written.every == "once" else "always"), False

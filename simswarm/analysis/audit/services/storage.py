@@ -157,7 +157,8 @@ def _find_changing_name_variable(container: ContainerSpec, data: ServiceData) ->
 
 def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
     """Return True if each task of a server names its data directory after another host name."""
-    task, variable = service.spec.task, data.image.node_name_variable
+    task = service.spec.task
+    variable = data.image.node_name_variable
     if variable is None or not data.runs_server:
         return False
     host = get_node_name_setting(data.image, task.container).partition("@")[2]

@@ -63,7 +63,8 @@ class EventsCommand(Value, frozen=True):
         if since is not None and until is not None and since > until:
             text = f"`since` time ({since // SECOND}) cannot be after `until` time"
             raise Refusal(f"{FROM_DAEMON}{text} ({until // SECOND})")
-        filters, template = self.parsed.filters, self.parsed.last("format") or ""
+        filters = self.parsed.filters
+        template = self.parsed.last("format") or ""
         batch = yield from send_request(FollowEvents(since, until), EventBatch)
         while True:
             matching = (

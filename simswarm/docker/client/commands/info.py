@@ -81,7 +81,8 @@ def format_swarm_section(swarm: JsonObject) -> list[str]:
 
 def _format_settings(cluster: JsonObject) -> list[str]:
     spec = cluster["Spec"]
-    raft, authority = spec["Raft"], spec["CAConfig"]
+    raft = spec["Raft"]
+    authority = spec["CAConfig"]
     external = [f"     cfssl: {item['URL']}" for item in authority.get("ExternalCAs") or ()]
     heartbeat = spec["Dispatcher"].get("HeartbeatPeriod", 0)
     return [

@@ -84,7 +84,8 @@ class CreateNetworkCommand(Value, frozen=True):
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Create the network, unless its name is already in use."""
-        local, copies = context.local_networks, context.network_copies
+        local = context.local_networks
+        copies = context.network_copies
         if self.is_local:
             others = yield from list_networks(copies)
             self._check_allowed_by_engine((*others, *local.values()), context.versions.engine_name)
@@ -131,7 +132,8 @@ class RemoveNetworksCommand(Value, frozen=True):
             raise Refusal(refusal.error + status, refusal.output) from None
 
     def _remove_network(self, name: str, context: CommandContext) -> Script[str]:
-        local, copies = context.local_networks, context.network_copies
+        local = context.local_networks
+        copies = context.network_copies
         if name in ("bridge", "host", "none"):
             raise Refusal(f"{FROM_DAEMON}{name} is a pre-defined network and cannot be removed")
         try:
@@ -285,7 +287,8 @@ _CREATE = FlagSet(
 
 
 def _make_create_command(parsed: ParsedArguments) -> Command:
-    driver, scope = parsed.last("driver") or "bridge", parsed.last("scope")
+    driver = parsed.last("driver") or "bridge"
+    scope = parsed.last("scope")
     if driver == "overlay" and scope == "local":
         raise UsageError(
             "Error response from daemon: cannot downgrade network scope for overlay networks"

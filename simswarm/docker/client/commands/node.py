@@ -77,7 +77,8 @@ def _list_node_tasks(parsed: ParsedArguments, context: CommandContext) -> Script
     own_id = (yield from send_request(GetInfo(), Info)).node_id
     services = yield from operations.list_services()
     tasks = yield from operations.list_tasks()
-    errors, node_ids = [], []
+    errors = []
+    node_ids = []
     for name in parsed.args or (SELF,):
         try:
             node_ids.append(_find_node(nodes, name, own_id).id)

@@ -172,7 +172,8 @@ def format_task_table(
         }
         for task in tasks
     ]
-    matching, no_trunc = apply_filters(items, filters, TASKS), parsed.is_set("no-trunc")
+    matching = apply_filters(items, filters, TASKS)
+    no_trunc = parsed.is_set("no-trunc")
     return format_task_list(matching, names, parsed.list_format, context.now, no_trunc=no_trunc)
 
 
@@ -192,7 +193,8 @@ def _list_service_tasks(parsed: ParsedArguments, context: CommandContext) -> Scr
     services = yield from operations.list_services()
     tasks = yield from operations.list_tasks()
     nodes = yield from operations.list_nodes()
-    missing, service_ids = [], []
+    missing = []
+    service_ids = []
     for name in parsed.args:
         try:
             service_ids.append(find_by_name_or_id("service", services, name).id)

@@ -69,7 +69,9 @@ def _parse_network_flag(text: str) -> NetworkReference:
     """Parse `--network`: `front`, or `name=front,alias=shop`. Docker lowercases the long form."""
     if not values.LONG_FORM.search(text):
         return NetworkReference(text)
-    name, aliases, options = "", list[str](), dict[str, str]()
+    name = ""
+    aliases = list[str]()
+    options = dict[str, str]()
     for part in values.split_comma_separated(text):
         key, equals, value = (piece.strip().lower() for piece in part.partition("="))
         if not equals:
@@ -190,8 +192,10 @@ _CONDITIONS = {
 }
 _MODES = {"vip": EndpointMode.VIP, "dnsrr": EndpointMode.DNSRR}
 # an empty value selects the default
-_ACTIONS[""], _ORDERS[""] = FailureAction.PAUSE, UpdateOrder.STOP_FIRST
-_CONDITIONS[""], _MODES[""] = RestartCondition.ANY, EndpointMode.VIP
+_ACTIONS[""] = FailureAction.PAUSE
+_ORDERS[""] = UpdateOrder.STOP_FIRST
+_CONDITIONS[""] = RestartCondition.ANY
+_MODES[""] = EndpointMode.VIP
 
 
 _MODE = make_choice_parser(_MODES, 'invalid resolution mode: "{}"')

@@ -57,7 +57,8 @@ class LogsCommand(Value, frozen=True):
 
     @conversation
     def _print_logs(self, now: Instant, lines: list[str]) -> Script[str]:
-        parsed, name = self.parsed, self.parsed.args[0]
+        parsed = self.parsed
+        name = self.parsed.args[0]
         services = yield from operations.list_services()
         try:
             service = find_by_name_or_id("service", services, name)
@@ -65,10 +66,13 @@ class LogsCommand(Value, frozen=True):
             if error.ambiguous:
                 raise
             task = _find_task((yield from operations.list_tasks()), name)
-            selector, spec, width = LogSelector(tasks=(task.id,)), task.spec, len(str(task.slot))
+            selector = LogSelector(tasks=(task.id,))
+            spec = task.spec
+            width = len(str(task.slot))
         else:
             mode = service.spec.mode
-            selector, spec = LogSelector(services=(service.id,)), service.spec.task
+            selector = LogSelector(services=(service.id,))
+            spec = service.spec.task
             width = len(str(mode.replicas)) if isinstance(mode, Replicated) else 1
         if spec.container.options.tty and not parsed.is_set("raw"):
             raise Refusal(TTY_TEXT)

@@ -106,7 +106,8 @@ def _update_cluster(cluster: Cluster, spec: ClusterSpec, *rotate: Rotate) -> Scr
 
 
 def _run_join_token_command(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
-    role, quiet = parsed.args[0], parsed.is_set("quiet")
+    role = parsed.args[0]
+    quiet = parsed.is_set("quiet")
     notice = ""
     if parsed.is_set("rotate"):
         rotation = Rotate.MANAGER_TOKEN if role == "manager" else Rotate.WORKER_TOKEN
@@ -134,7 +135,8 @@ def _show_join_token(role: str, context: CommandContext, *, quiet: bool = False)
 
 
 def _run_unlock_key_command(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
-    quiet, notice = parsed.is_set("quiet"), ""
+    quiet = parsed.is_set("quiet")
+    notice = ""
     if parsed.is_set("rotate"):
         cluster = yield from _get_cluster()
         cluster = yield from _update_cluster(cluster, cluster.spec, Rotate.UNLOCK_KEY)
@@ -461,10 +463,8 @@ def _make_ca_command(parsed: ParsedArguments) -> Command:
             if flag in parsed.given:
                 raise UsageError(f"`--{flag}` flag requires the `--rotate` flag to update the CA")
         return ScriptedCommand(lambda parsed, context: _show_root_ca(), parsed)
-    signers, certificate = (
-        parsed.convert_all("external-ca", _parse_external_ca),
-        parsed.last("ca-cert"),
-    )
+    signers = parsed.convert_all("external-ca", _parse_external_ca)
+    certificate = parsed.last("ca-cert")
     if signers and not certificate:
         raise UsageError(_WITHOUT_ROOT)
     if certificate and not signers and parsed.last("ca-key") is None:
@@ -515,7 +515,8 @@ def _make_init_command(parsed: ParsedArguments) -> Command:
     if port and not 1024 <= port <= 49151:
         reason = f"Datapath port number is not in valid range (1024-49151) : {port}"
         raise UsageError(FROM_DAEMON + reason, str(port))
-    force_new, options = parsed.is_set("force-new-cluster"), _parse_address_options(parsed)
+    force_new = parsed.is_set("force-new-cluster")
+    options = _parse_address_options(parsed)
 
     def run(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
         return _init_swarm(settings, availability, options, context, force_new=force_new)
@@ -525,7 +526,8 @@ def _make_init_command(parsed: ParsedArguments) -> Command:
 
 def _make_join_command(parsed: ParsedArguments) -> Command:
     availability = parsed.convert_last("availability", _parse_availability) or Availability.ACTIVE
-    token, options = parsed.last("token") or "", _parse_address_options(parsed)
+    token = parsed.last("token") or ""
+    options = _parse_address_options(parsed)
     return JoinCommand(token, parsed.args[0], availability, options)
 
 

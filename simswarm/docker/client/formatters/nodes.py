@@ -46,7 +46,8 @@ def format_node_list(
 
 
 def _build_node_row(node: JsonMapping, own_id: str, root: str) -> JsonMapping:
-    manager, is_self = node.get("ManagerStatus"), node["ID"] == own_id
+    manager = node.get("ManagerStatus")
+    is_self = node["ID"] == own_id
     description = node["Description"]
     manager_status = ""
     if manager is not None:
@@ -73,9 +74,13 @@ def _format_tls_status(trust: str, root: str) -> str:
 
 def describe_node(node: JsonMapping) -> str:
     """Format a node for `inspect --pretty`."""
-    description, spec, status = node["Description"], node["Spec"], node["Status"]
-    message, manager = status.get("Message", ""), node.get("ManagerStatus")
-    platform, resources = description.get("Platform", {}), description.get("Resources", {})
+    description = node["Description"]
+    spec = node["Spec"]
+    status = node["Status"]
+    message = status.get("Message", "")
+    manager = node.get("ManagerStatus")
+    platform = description.get("Platform", {})
+    resources = description.get("Resources", {})
     lines = [
         f"ID:\t\t\t{node['ID']}",
         *format_optional_line("Name:\t\t\t{}", spec.get("Name")),

@@ -92,7 +92,8 @@ def _format_placement(placement: JsonMapping) -> list[str]:
 def _format_update_policy(heading: str, order: str, policy: JsonMapping | None) -> list[str]:
     if policy is None:
         return []
-    delay, monitor = policy.get("Delay"), policy.get("Monitor")
+    delay = policy.get("Delay")
+    monitor = policy.get("Monitor")
     return [
         f"{heading}:",
         f" Parallelism:\t{policy['Parallelism']}",
@@ -107,8 +108,10 @@ def _format_update_policy(heading: str, order: str, policy: JsonMapping | None) 
 
 
 def _format_container_spec(container: JsonMapping) -> list[str]:
-    added, dropped = container.get("CapabilityAdd"), container.get("CapabilityDrop")
-    sysctls, ulimits = container.get("Sysctls") or {}, container.get("Ulimits") or ()
+    added = container.get("CapabilityAdd")
+    dropped = container.get("CapabilityDrop")
+    sysctls = container.get("Sysctls") or {}
+    ulimits = container.get("Ulimits") or ()
     return [
         "ContainerSpec:",
         f" Image:\t\t{container['Image']}",
@@ -166,7 +169,8 @@ def _format_resources(resources: JsonMapping) -> list[str]:
     lines = ["Resources:"]
     for heading in ("Reservations", "Limits"):
         amount = resources.get(heading) or {}
-        cpus, memory = amount.get("NanoCPUs", 0), amount.get("MemoryBytes", 0)
+        cpus = amount.get("NanoCPUs", 0)
+        memory = amount.get("MemoryBytes", 0)
         if cpus or memory:
             lines.append(f" {heading}:")
         lines += format_optional_line("  CPU:\t\t{:g}", cpus / 1e9)

@@ -27,7 +27,8 @@ def format_stack_list(
     services: Mapping[str, int], list_format: ListFormat, client: ClientChoice
 ) -> str:
     """Format the output of `stack ls`. `services` maps stack names to service counts."""
-    columns, extra_fields = STACKS, {}
+    columns = STACKS
+    extra_fields = {}
     if not client.is_at_least(23):  # older clients also support Kubernetes
         columns = STACKS._replace(
             default_fields="Name Services Orchestrator", extra_fields="Namespace"
@@ -65,8 +66,10 @@ def format_mode(mode: JsonMapping) -> str:
 
 
 def _format_replicas(service: JsonMapping) -> str:
-    spec, status = service["Spec"], service.get("ServiceStatus") or {}
-    running, desired = status.get("RunningTasks", 0), status.get("DesiredTasks", 0)
+    spec = service["Spec"]
+    status = service.get("ServiceStatus") or {}
+    running = status.get("RunningTasks", 0)
+    desired = status.get("DesiredTasks", 0)
     completed = status.get("CompletedTasks", 0)
     text = f"{running}/{desired}"
     if "ReplicatedJob" in spec["Mode"]:
@@ -98,7 +101,8 @@ def _format_ports(ports: Sequence[JsonMapping]) -> str:
             runs.append([port])
     texts = []
     for run in sorted(runs, key=lambda run: run[0][1]):
-        (protocol, published, target), (_, to_published, to_target) = run[0], run[-1]
+        (protocol, published, target) = run[0]
+        (_, to_published, to_target) = run[-1]
         if len(run) > 1:
             texts.append(f"*:{published}-{to_published}->{target}-{to_target}/{protocol}")
         else:

@@ -47,7 +47,8 @@ def format_task_list(
     named = [(_format_task_name(task, names), task) for task in tasks]
     named.sort(key=lambda pair: -parse_rfc3339(pair[1]["CreatedAt"]))
     named.sort(key=lambda pair: natural_sort_key(pair[0]))
-    rows, previous_name = [], ""
+    rows = []
+    previous_name = ""
     for name, task in named:
         row = _build_task_row(task, names, now, no_trunc=no_trunc)
         display_name = f" \\_ {name}" if name == previous_name and not list_format.format else name
@@ -64,7 +65,8 @@ def _format_task_name(task: JsonMapping, names: NamesById) -> str:
 def _build_task_row(
     task: JsonMapping, names: NamesById, now: Instant, *, no_trunc: bool
 ) -> JsonMapping:
-    status, image = task["Status"], task["Spec"]["ContainerSpec"]["Image"]
+    status = task["Status"]
+    image = task["Spec"]["ContainerSpec"]["Image"]
     error = status.get("Err", "")
     if error and not no_trunc:
         error = truncate_with_ellipsis(error, ERROR_LENGTH)

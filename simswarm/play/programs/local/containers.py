@@ -34,7 +34,8 @@ _COLUMNS = Columns(
 
 
 async def _list_containers(invocation: Invocation, parsed: ParsedArguments) -> int:
-    client, last = DaemonClient(invocation), parsed.convert_last("last", parse_integer)
+    client = DaemonClient(invocation)
+    last = parsed.convert_last("last", parse_integer)
     query = {
         "all": str(parsed.is_set("all")),
         "limit": str(int(parsed.is_set("latest")) if last is None else last),
@@ -49,14 +50,18 @@ async def _list_containers(invocation: Invocation, parsed: ParsedArguments) -> i
 
 
 def _build_row(container: JsonObject, now: Instant, *, truncate: bool) -> JsonObject:
-    id, image, command = container["Id"], container["Image"], container["Command"]
+    id = container["Id"]
+    image = container["Image"]
+    command = container["Command"]
     mounts = [mount.get("Name") or mount["Source"] for mount in container["Mounts"]]
     if truncate:
-        id, command = id[:SHORT_ID], truncate_with_ellipsis(command, _COMMAND_WIDTH)
+        id = id[:SHORT_ID]
+        command = truncate_with_ellipsis(command, _COMMAND_WIDTH)
         is_image_id = image.startswith("sha256:")
         image = image.removeprefix("sha256:")[:SHORT_ID] if is_image_id else image.partition("@")[0]
         mounts = [truncate_with_ellipsis(mount, _MOUNT_WIDTH) for mount in mounts]
-    created, labels = format_api_timestamp(container["Created"] * SECOND), container["Labels"]
+    created = format_api_timestamp(container["Created"] * SECOND)
+    labels = container["Labels"]
     return {
         "ID": id,
         "Image": image,

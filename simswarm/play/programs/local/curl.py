@@ -80,7 +80,8 @@ async def curl(invocation: Invocation, sender: Sender | None = None) -> int:
         return 0
     if not urls:
         raise CommandError(f"curl: no URL specified\n{_USAGE_HINT}", USAGE)
-    timeout, status = _parse_timeout(options), 0
+    timeout = _parse_timeout(options)
+    status = 0
     for url in urls:
         try:
             await _transfer(invocation, sender, options, parse_url(url), timeout)

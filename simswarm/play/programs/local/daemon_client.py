@@ -44,7 +44,8 @@ class DaemonClient:
 
     def __init__(self, invocation: Invocation, *, waits_for_leader: bool = False) -> None:
         self._request_type = _WaitingRequest if waits_for_leader else _SimulatedTimeRequest
-        self._engines, self._node = invocation.playground.engines, invocation.node
+        self._engines = invocation.playground.engines
+        self._node = invocation.node
         self.request = self._build_request("GET /_ping", "", {}, None)
         """A request without parameters, for the functions of `serve` that aren't handlers."""
         _synchronize_local_networks(self.request)
@@ -96,7 +97,8 @@ class DaemonClient:
 
 def _synchronize_local_networks(request: ApiRequest) -> None:
     """Give the daemon the node-local networks, which `docker network` keeps in the simulation."""
-    known, built_in = request.daemon.networks, (*PREDEFINED, GATEWAY_BRIDGE)
+    known = request.daemon.networks
+    built_in = (*PREDEFINED, GATEWAY_BRIDGE)
     current = request.session.runner.state.get_local_networks(request.name)
     for id in [id for id, network in known.items() if network["Name"] not in built_in]:
         del known[id]

@@ -75,7 +75,8 @@ class ContainerConsole:
                 if self.shell.pending is None:
                     await write(step.data.decode(errors="surrogateescape"))
                 else:
-                    call, self.shell.pending = self.shell.pending, None
+                    call = self.shell.pending
+                    self.shell.pending = None
                     await self._run_call(replace(invocation, write=write), deadline, call)
         except UnknownCommand as unknown:
             raise build_unknown_program_error(unknown) from None
@@ -174,7 +175,8 @@ def build_timeout_error() -> CommandError:
 
 
 async def _execute(invocation: Invocation, parsed: ParsedArguments) -> int:
-    client, (name, *words) = DaemonClient(invocation), parsed.args
+    client = DaemonClient(invocation)
+    (name, *words) = parsed.args
     container = find_running_container(client.request, name)
     if parsed.is_set("detach"):
         return 0  # A program can't change its container, and its output would be discarded.
@@ -182,7 +184,8 @@ async def _execute(invocation: Invocation, parsed: ParsedArguments) -> int:
     shell.variables.update(
         entry.partition("=")[::2] for entry in read_variables(invocation, parsed)
     )
-    shell.has_terminal, shell.stdin = parsed.is_set("tty"), b""
+    shell.has_terminal = parsed.is_set("tty")
+    shell.stdin = b""
     shell.user = parsed.last("user") or shell.user
     shell.directory = parsed.last("workdir") or shell.directory
     shell.delegated_programs = NETWORK_PROGRAMS if container.state.config.task else ()

@@ -45,9 +45,11 @@ async def _inspect_any(invocation: Invocation, parsed: ParsedArguments) -> int:
 
 async def _inspect(invocation: Invocation, parsed: ParsedArguments, *, kind: str | None) -> int:
     """Print objects of one kind, or of any kind, followed by the errors."""
-    client, template = DaemonClient(invocation), parsed.last("format") or ""
+    client = DaemonClient(invocation)
+    template = parsed.last("format") or ""
     parse_template(template)
-    objects, errors = list[tuple[str, JsonObject]](), list[str]()
+    objects = list[tuple[str, JsonObject]]()
+    errors = list[str]()
     for name in parsed.args:
         try:
             found = await _find_object(client, name, kind, verbose=parsed.is_set("verbose"))

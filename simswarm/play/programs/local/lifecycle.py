@@ -49,7 +49,8 @@ async def _kill(invocation: Invocation, parsed: ParsedArguments) -> int:
 
 
 async def _remove(invocation: Invocation, parsed: ParsedArguments) -> int:
-    client, names = DaemonClient(invocation), list(parsed.args)
+    client = DaemonClient(invocation)
+    names = list(parsed.args)
     if parsed.is_set("force"):  # As in Docker, a missing container is reported, but is no failure.
         for name in parsed.args:
             try:

@@ -35,7 +35,9 @@ class LogPrinter:
     def __init__(
         self, invocation: Invocation, container: LocalContainer, selection: LogSelection
     ) -> None:
-        self._invocation, self._container, self._selection = invocation, container, selection
+        self._invocation = invocation
+        self._container = container
+        self._selection = selection
         self._request = DaemonClient(invocation).request
         tail = selection.tail
         self._lines_read = 0 if tail is None else max(0, len(container.state.log()) - tail)
@@ -50,7 +52,8 @@ class LogPrinter:
                 await write(text)
 
     def _format_line(self, line: OutputLine) -> Sequence[str]:
-        at, selection = self._request.host.wall(line.at), self._selection
+        at = self._request.host.wall(line.at)
+        selection = self._selection
         if not selection.since <= at <= selection.until:
             return ()
         prefix = f"{format_log_time(at)} " if selection.has_timestamps else ""
@@ -60,8 +63,10 @@ class LogPrinter:
 
 
 async def _print_logs(invocation: Invocation, parsed: ParsedArguments) -> int:
-    client, playground = DaemonClient(invocation), invocation.playground
-    container, tail = client.find_container(parsed.args[0]), parsed.last("tail") or ""
+    client = DaemonClient(invocation)
+    playground = invocation.playground
+    container = client.find_container(parsed.args[0])
+    tail = parsed.last("tail") or ""
     selection = LogSelection(
         # As in Docker, anything but a number selects all lines.
         tail=int(tail[:18]) if tail.isdecimal() else None,

@@ -35,7 +35,8 @@ async def _wget(invocation: Invocation, sender: TaskSender) -> int:
         host, port = parse_url(url)
     except CommandError:
         raise CommandError(f"wget: not an http or ftp url: {url}") from None
-    parts, address = urlsplit(url if "://" in url else f"//{url}"), sender.resolve(host)
+    parts = urlsplit(url if "://" in url else f"//{url}")
+    address = sender.resolve(host)
     if address and "-q" not in options:
         await invocation.print_error(f"Connecting to {parts.netloc} ({address}:{port})")
     outcome = await sender.send(host, port, timeout)
@@ -70,7 +71,9 @@ async def _ping(invocation: Invocation, sender: TaskSender) -> int:
     if address is None:
         raise CommandError(f"ping: bad address '{host}'")
     await invocation.print(f"PING {host} ({address}): 56 data bytes")
-    session, sent, times = invocation.playground.session, 0, list[float]()
+    session = invocation.playground.session
+    sent = 0
+    times = list[float]()
     start = session.now
     while True:
         outcome = await sender.send(address, "ping", timeout)

@@ -47,12 +47,14 @@ MAX_CONTAINERS = 50
 async def _run(invocation: Invocation, parsed: ParsedArguments) -> int:
     client = DaemonClient(invocation)
     container = await _create_container(invocation, client, parsed)
-    id, config = container.state.id, container.state.config
+    id = container.state.id
+    config = container.state.config
     await start_container(invocation, id)
     if parsed.is_set("detach"):
         await invocation.print(id)
         return 0
-    stop, stays_open = partial(_stop_container, client, id), False
+    stop = partial(_stop_container, client, id)
+    stays_open = False
     try:
         if not is_shell(config.command + config.args):
             return await _print_output(invocation, client, container)
@@ -70,7 +72,8 @@ async def _run(invocation: Invocation, parsed: ParsedArguments) -> int:
 async def _create_container(
     invocation: Invocation, client: DaemonClient, parsed: ParsedArguments
 ) -> LocalContainer:
-    request, image = client.request, parsed.args[0]
+    request = client.request
+    image = parsed.args[0]
     if not is_image_name(image):
         raise CommandError(f"docker: {find_reference_error(image) or 'invalid reference format'}.")
     containers = request.daemon.containers.values()

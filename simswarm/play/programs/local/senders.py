@@ -58,7 +58,8 @@ class NodeSender:
 
     async def send(self, host: str, port: int, timeout: Duration) -> RequestOutcome:
         """Send a request to a container of `docker run`, which needs no event, or to the swarm."""
-        session, source = self.invocation.playground.session, self.invocation.node
+        session = self.invocation.playground.session
+        source = self.invocation.node
         node = source if host in _LOCAL_HOSTS else session.addresses.find_node(host)
         if node is None:
             return RequestOutcome(error=UNKNOWN_HOST)
@@ -110,7 +111,8 @@ class TaskSender:
         self, host: str, port: int | Literal["ping"], timeout: Duration
     ) -> RequestOutcome:
         """Send one request or ping, and return its outcome."""
-        session, node = self.request.session, self.invocation.node
+        session = self.request.session
+        node = self.invocation.node
         address = self.resolve(host)
         if address and (container := self._find_unrouted_container(address)):
             config = container.config
@@ -156,7 +158,8 @@ class TaskSender:
 
     def _name_task(self) -> str:
         """Name the task by its slot or node, or by its id if another running task shares those."""
-        config, node = self.container.config, self.invocation.node
+        config = self.container.config
+        node = self.invocation.node
         twins = [
             other
             for host in self.request.engines.hosts.values()
@@ -204,7 +207,8 @@ def _connect_directly(node: str, container: Container, name: str, port: int) -> 
 
 def format_body(invocation: Invocation, outcome: RequestOutcome) -> str:
     """Return the body of a response, which names the task, its node and its image."""
-    task, node = outcome.task, outcome.route.node
+    task = outcome.task
+    node = outcome.route.node
     committed = invocation.playground.session.runner.state.committed
     # The model names a task without a slot after its node, but `docker service ps` shows the id.
     if task == f"{outcome.callee}.{node}" and (facts := committed.find_node(node)):

@@ -48,7 +48,8 @@ async def _create_volume(invocation: Invocation, parsed: ParsedArguments) -> int
 
 
 async def _remove_volumes(invocation: Invocation, parsed: ParsedArguments) -> int:
-    client, force = DaemonClient(invocation), parsed.is_set("force")
+    client = DaemonClient(invocation)
+    force = parsed.is_set("force")
     listed = (await client.call("GET /volumes"))["Volumes"]
     known = {volume["Name"] for volume in listed if "ClusterVolume" in volume}
     # A local volume takes precedence over a cluster volume of the same name.

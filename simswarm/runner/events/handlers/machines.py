@@ -258,7 +258,8 @@ class MachineFaults:
                     if fault.drift is not None:
                         default = machine.drift_ppm if machine else 0
                         drift = self._get_newest_fault_setting(name, "drift", default) * PPB_PER_PPM
-                    skew, jump = sign * (fault.skew or 0), sign * (fault.jump or 0)
+                    skew = sign * (fault.skew or 0)
+                    jump = sign * (fault.jump or 0)
                     if drift is not None or skew or jump or (late is None and sign > 0):
                         world.inject_clock_fault(name, skew=skew, drift=drift, jump=jump)
                     if late is not None:
@@ -275,7 +276,10 @@ def _has_duration(fault: actions.DiskFault) -> bool:
 
 def _combine_disk_faults(faults: Sequence[actions.DiskFault]) -> DiskFault:
     """Combine several faults of one disk."""
-    slow, slower, failing, error = 0, None, 0, False
+    slow = 0
+    slower = None
+    failing = 0
+    error = False
     for fault in faults:
         if isinstance(fault.slow, Fixed):
             slow += fault.slow.value

@@ -82,7 +82,8 @@ class TaskAddresses:
             if addresses is None:
                 self._networks.detach(allocated)
                 return None
-            name, driver = network.spec.name, network.spec.driver_name
+            name = network.spec.name
+            driver = network.spec.driver_name
             allocated.append(Attachment(network.id, name, driver, addresses, reference.aliases))
         if allocated:
             self._allocated[task.id] = None
@@ -99,7 +100,8 @@ class TaskAddresses:
     def _list_required_networks(
         self, task: Task, service: Service | None
     ) -> tuple[NetworkReference, ...]:
-        own, ingress = task.spec.networks, self._networks.ingress
+        own = task.spec.networks
+        ingress = self._networks.ingress
         if not ingress or service is None or not needs_ingress(service.spec.endpoint):
             return own
         return (NetworkReference(ingress), *own)
@@ -220,11 +222,13 @@ class NodeAddresses:
                 self._networks.detach((attachment,))
         self._incomplete.pop(node.id, None)
         for id in wanted:
-            network, address = view.get(Network, id), self._networks.take_address(id)
+            network = view.get(Network, id)
+            address = self._networks.take_address(id)
             if network is None or address is None:
                 self._incomplete[node.id] = None
                 continue
-            name, driver = network.spec.name, network.spec.driver_name
+            name = network.spec.name
+            driver = network.spec.driver_name
             kept.append(Attachment(id, name, driver, (address,)))
         attachments = tuple(kept)
         return node if attachments == node.attachments else replace(node, attachments=attachments)
@@ -364,7 +368,8 @@ class Allocator(StagedLoop):
             self.add(ALLOCATE)
         now = self._out.now.mono
         if self._freed or now - self._retried_at > RETRY_INTERVAL:
-            self._freed, self._retried_at = False, now
+            self._freed = False
+            self._retried_at = now
             if self._waiting_networks or self._waiting_services or self._waiting_tasks:
                 self.add(RETRY)
 

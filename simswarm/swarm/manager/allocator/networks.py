@@ -104,7 +104,8 @@ class Pool:
         self._numbers = numbers
         self._first, self._last = 0, subnet.num_addresses - 1
         if range:
-            part, base = ipaddress.ip_network(range, strict=False), int(subnet.network_address)
+            part = ipaddress.ip_network(range, strict=False)
+            base = int(subnet.network_address)
             self._first = int(part.network_address) - base
             self._last = int(part.broadcast_address) - base
 
@@ -223,7 +224,8 @@ class SubnetAllocator:
     def _add_pool(self, subnet: Net, range: str) -> Pool:
         allocated = self._subnets.get(subnet)
         if allocated is None:
-            numbers, users = NumberAllocator(subnet.num_addresses), 0
+            numbers = NumberAllocator(subnet.num_addresses)
+            users = 0
             numbers.take(0)
             if subnet.version == 4:
                 numbers.take(subnet.num_addresses - 1)

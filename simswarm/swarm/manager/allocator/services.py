@@ -25,7 +25,8 @@ from simswarm.swarm.model.networks import VirtualAddress
 from simswarm.swarm.model.objects import Endpoint, Service
 from simswarm.swarm.model.specs import EndpointMode, EndpointSpec, Port, needs_ingress
 
-FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT = 30_000, 32_767
+FIRST_DYNAMIC_PORT = 30_000
+LAST_DYNAMIC_PORT = 32_767
 PORT_COUNT = 65_536
 
 _PortKey = tuple[str, str, int]
@@ -189,7 +190,8 @@ class Services:
 
     def is_allocated(self, service: Service) -> bool:
         """Return True if the service has exactly the ports and VIPs that its spec requests."""
-        spec, endpoint = service.spec, service.endpoint
+        spec = service.spec
+        endpoint = service.endpoint
         wanted = [network.target for network in spec.task.networks]
         allocated = [] if endpoint is None else [vip.network_id for vip in endpoint.virtual_ips]
         has_vips = service.id in self._with_vips
@@ -215,7 +217,8 @@ class Services:
         If that fails, everything the service had is released, although its object in the store
         still lists it.
         """
-        spec, endpoint = service.spec.endpoint, service.endpoint
+        spec = service.spec.endpoint
+        endpoint = service.endpoint
         if spec is not None:
             endpoint = endpoint or Endpoint(spec)
             if needs_ingress(spec):

@@ -54,7 +54,8 @@ def create_cluster_ca(cluster_id: str, entropy: Entropy, now: Instant) -> Initia
 def build_root_ca(root: Authority, entropy: Entropy) -> RootCA:
     """Build the cluster's `RootCA` record from a root certificate and key, with new join tokens."""
     digest = compute_root_digest(root.certificate)
-    worker, manager = new_token(digest, entropy).text, new_token(digest, entropy).text
+    worker = new_token(digest, entropy).text
+    manager = new_token(digest, entropy).text
     return RootCA(root.certificate, root.key, worker, manager)
 
 

@@ -96,7 +96,8 @@ class ExternalCAClient:
 
     def stop(self) -> None:
         """Fail all pending signing requests, because this manager has lost leadership."""
-        requests, self._pending = self._pending, {}
+        requests = self._pending
+        self._pending = {}
         for pending in requests.values():
             pending.done(NotLeader("the manager no longer leads"))
 
@@ -194,7 +195,8 @@ class ExternalSigner:
 
     def _on_response(self, response: bytes | SimswarmError) -> None:
         assert self._current is not None, "the external CA responded without a pending request"
-        (node, requested, _), self._current = self._current, None
+        (node, requested, _) = self._current
+        self._current = None
         if isinstance(response, Unavailable):
             self._retry_later(response.message)
             return

@@ -255,7 +255,8 @@ class ExternalCAValidator:
 
     def _on_response(self, response: bytes | SimswarmError) -> None:
         """Continue after a reachability check, or finish with the cross-signed new root."""
-        plan, checking = self._plan, self._reached < len(self._plan.required)
+        plan = self._plan
+        checking = self._reached < len(self._plan.required)
         if isinstance(response, NotLeader):
             self._done(response)
         elif isinstance(response, SimswarmError):
@@ -384,7 +385,8 @@ def set_network_keys(
         if keys and only_if_missing:
             return
         clock = max((key.lamport for key in keys), default=initial_time)
-        unused, kept = iter(new_keys), []
+        unused = iter(new_keys)
+        kept = []
         for subsystem in SUBSYSTEMS:
             subsystem_keys = [key for key in keys if key.subsystem == subsystem][1:]
             while len(subsystem_keys) < KEYS_PER_SUBSYSTEM:

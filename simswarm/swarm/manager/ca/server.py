@@ -236,7 +236,8 @@ class CertificateAuthority(ControlLoop):
     def stop(self) -> None:
         """Refuse all waiting nodes after losing leadership. They retry with the next leader."""
         self._external.stop()
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         for routes in waiting.values():
             for route in routes:
                 self._refuse_request(route, Unavailable("the manager no longer leads"))

@@ -68,7 +68,8 @@ def update_cluster(
             plan = plan_rotation(cluster.root_ca, request.spec, entropy, tx.now.wall)
         root_ca = _rotate_tokens(plan.root_ca, request.rotate, entropy)
         changed = replace(changed, root_ca=root_ca)
-    is_locked, should_lock = bool(changed.unlock_key), spec.autolock
+    is_locked = bool(changed.unlock_key)
+    should_lock = spec.autolock
     if is_locked != should_lock or (should_lock and control.Rotate.UNLOCK_KEY in request.rotate):
         key = entropy.bytes(KEY_BYTES) if should_lock else b""
         changed = replace(changed, unlock_key=key, unlock_version=tx.version)

@@ -62,7 +62,8 @@ def select(
 
 def list_tasks(view: View, request: ListTasks) -> TaskList:
     """Return the tasks that match the request's service and node filters, sorted by id."""
-    services, nodes = request.service_ids, request.node_ids
+    services = request.service_ids
+    nodes = request.node_ids
     if services:
         tasks = [task for id in dict.fromkeys(services) for task in view.find(Task, by_service(id))]
     elif nodes:

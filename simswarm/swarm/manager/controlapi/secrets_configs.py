@@ -98,7 +98,8 @@ def update_secret_or_config(request: UpdateSecretOrConfig, tx: Tx) -> SecretOrCo
         NotFound, SequenceConflict: the object is gone, or was changed meanwhile.
         InvalidSpec: the request changes the name or the data.
     """
-    stored, new = get_existing_object(tx, RULES[request.kind].type, request.id), request.spec
+    stored = get_existing_object(tx, RULES[request.kind].type, request.id)
+    new = request.spec
     if new.name != stored.spec.name or (new.data and new.data != stored.spec.data):
         raise InvalidSpec("only updates to Labels are allowed")
     changed = replace(

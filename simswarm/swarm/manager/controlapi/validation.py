@@ -129,7 +129,8 @@ def _validate_generic_runtime(runtime: Runtime) -> None:
 
 
 def _validate_resources(resources: Resources, field: str) -> None:
-    cpus, memory = resources.nano_cpus, resources.memory_bytes
+    cpus = resources.nano_cpus
+    memory = resources.memory_bytes
     if cpus != 0 and cpus < NANO_CPUS_MIN:
         formatted = repr(cpus / 1e9).removesuffix(".0")  # as Go prints it
         raise InvalidSpec(

@@ -108,7 +108,8 @@ def build_volume_operation(
         if not request.version:
             raise InvalidSpec("VolumeVersion must not be empty")
         return partial(update_volume, request)
-    spec, id = request.spec, new_id(entropy)
+    spec = request.spec
+    id = new_id(entropy)
     if spec.driver is None:
         raise InvalidSpec("driver must be specified")
     if not spec.name:

@@ -231,7 +231,8 @@ class AssignmentStream:
 
         The caller must pass each driver's response to `on_driver_response`.
         """
-        requests, self._secrets_to_request = self._secrets_to_request, []
+        requests = self._secrets_to_request
+        self._secrets_to_request = []
         self.pending_driver_requests += len(requests)
         return requests
 

@@ -162,7 +162,9 @@ class Dispatcher(ControlLoop):
             managers: A function that returns the addresses and weights of all managers.
         """
         super().__init__(leadership)
-        store, out, epoch = self._store, self._out, self._epoch
+        store = self._store
+        out = self._out
+        epoch = self._epoch
         self._managers = managers
         self._announced = managers()
         self._cluster: Cluster | None = None

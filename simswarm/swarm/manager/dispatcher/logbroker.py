@@ -208,7 +208,8 @@ class LogBroker:
         if session is None or not session.session_id or session.broken:
             subscription.record_missing_logs(node_id, f"node {node_id} is not available")
             return
-        request, since = subscription.request, subscription.nodes[node_id]
+        request = subscription.request
+        since = subscription.nodes[node_id]
         is_resuming = since > request.options.since
         options = replace(
             request.options, since=since, tail=None if is_resuming else request.options.tail

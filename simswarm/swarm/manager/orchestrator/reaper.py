@@ -144,7 +144,8 @@ class TaskReaper(StagedLoop):
         if len(tasks) <= limit or limit < 0:
             self._dirty.pop(key, None)
             return True
-        surplus, alive = len(tasks) - limit, 0
+        surplus = len(tasks) - limit
+        alive = 0
         for task in sort_by_age(tasks):
             if not _is_deletable(task):
                 alive += 1

@@ -248,7 +248,8 @@ class ServiceOrchestrator(StagedLoop):
 
     def on_stage_finished(self, stage: str) -> None:
         """Notify the supervisors of the tasks that were started, and queue the remaining work."""
-        started, self._started = self._started, []
+        started = self._started
+        self._started = []
         for task_id in started:
             if self.restarts.on_start_committed(task_id):
                 self.to_restart[task_id] = None
@@ -294,7 +295,8 @@ class ServiceOrchestrator(StagedLoop):
 
     def _check_tasks_after_leader_change(self) -> None:
         """Check all tasks after a leader change, and resume interrupted restarts and shutdowns."""
-        store, now = self._store, self._out.now.wall
+        store = self._store
+        now = self._out.now.wall
         slots: dict[SlotKey, list[Task]] = {}
         services: dict[str, Service | None] = {}
         for task in store.find(Task):

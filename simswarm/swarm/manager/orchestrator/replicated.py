@@ -69,11 +69,13 @@ class ReplicatedOrchestrator(ServiceOrchestrator):
                 live[number] = updatable
             else:
                 dead[number] = in_slot
-        slots, missing = list(live.values()), service.spec.mode.replicas - len(live)
+        slots = list(live.values())
+        missing = service.spec.mode.replicas - len(live)
         surplus: Sequence[Slot] = ()
         if missing < 0:
             ordered = sort_slots_by_priority(slots)
-            slots, surplus = ordered[:missing], ordered[missing:]
+            slots = ordered[:missing]
+            surplus = ordered[missing:]
         self.updates.update(batch.tx, service, slots)
         if missing > 0 and not self._create_tasks(
             batch, service, find_free_slot_numbers(live, missing), dead

@@ -103,9 +103,11 @@ def complete_update(tx: Tx, service_id: str) -> None:
     service = tx.get(Service, service_id)
     if service is None or service.update_status is None:
         return
-    state, message = UpdateState.COMPLETED, "update completed"
+    state = UpdateState.COMPLETED
+    message = "update completed"
     if is_rolling_back(service):
-        state, message = UpdateState.ROLLBACK_COMPLETED, "rollback completed"
+        state = UpdateState.ROLLBACK_COMPLETED
+        message = "rollback completed"
     status = replace(service.update_status, state=state, message=message, completed_at=tx.now.wall)
     tx.update(replace(service, update_status=status))
 
@@ -236,7 +238,8 @@ class RollingUpdate:
             if self.phase == UpdatePhase.FEEDING and worker.step == SlotUpdaterState.IDLE:
                 worker.slot = self.slots[self._next_slot]
                 worker.step = SlotUpdaterState.WRITING
-                worker.task_id, worker.early_state = "", None
+                worker.task_id = ""
+                worker.early_state = None
                 busy.append(worker)
                 self._next_slot += 1
                 if self._next_slot == len(self.slots):
@@ -380,7 +383,8 @@ class UpdateSupervisor:
                 self._update_slot(batch.tx, action.run, action.worker)
 
     def _write_update_status(self, tx: Tx, action: PendingUpdateWrite) -> None:
-        run, service_id = action.run, action.run.service.id
+        run = action.run
+        service_id = action.run.service.id
         if action.verdict == FailureResponse.CONTINUE:
             complete_update(tx, service_id)
             self._end_update(run)

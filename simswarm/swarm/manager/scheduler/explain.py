@@ -151,7 +151,8 @@ def explain(
     for other in list(tracker.pending.values()):
         if other.id == task.id:
             break
-        info, pipeline = tracker.node(other.node_id), FilterPipeline(tracker.volumes)
+        info = tracker.node(other.node_id)
+        pipeline = FilterPipeline(tracker.volumes)
         pipeline.prepare(other)
         if info is not None and pipeline.passes(info):
             status = replace(other.status, state=TaskState.ASSIGNED)

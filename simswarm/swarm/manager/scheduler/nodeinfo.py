@@ -81,7 +81,9 @@ class NodeInfo:
         """Recompute the free resources after a change of the node."""
         self.node = node
         if node.description is None:
-            self.nano_cpus, self.memory_bytes, self.generic = 0, 0, ()
+            self.nano_cpus = 0
+            self.memory_bytes = 0
+            self.generic = ()
             return
         resources = node.description.resources
         self.nano_cpus = resources.nano_cpus
@@ -320,7 +322,8 @@ class Volumes:
 
     def _is_volume_usable(self, id: str, mount: Mount, node: Node) -> bool:
         volume = self._created[id]
-        spec, info = volume.spec, volume.info
+        spec = volume.spec
+        info = volume.info
         assert spec.access is not None, "expected the cluster volume to have an access mode"
         assert info is not None, "expected a volume that its plugin has already created"
         if spec.availability is not Availability.ACTIVE:

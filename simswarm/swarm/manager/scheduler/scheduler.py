@@ -207,7 +207,8 @@ class Scheduler(StagedLoop):
         If a volume is currently being unpublished from the node, no new request is made. The task
         then waits indefinitely, as in Swarm.
         """
-        to_publish, self._to_publish = self._to_publish, {}
+        to_publish = self._to_publish
+        self._to_publish = {}
         for id, node_ids in to_publish.items():
             volume = tx.get(Volume, id)
             assert volume is not None, "a volume to be published is missing from the store"
@@ -253,7 +254,8 @@ class Scheduler(StagedLoop):
         if service is None:
             self._tracker.stop_scheduling_task(task)
             return
-        service_version, task_version = service.spec_version, task.spec_version
+        service_version = service.spec_version
+        task_version = task.spec_version
         if (
             service_version is not None
             and task_version is not None

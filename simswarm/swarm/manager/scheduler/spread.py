@@ -152,8 +152,10 @@ class GroupPlacement:
         Once a branch has as many nodes as there are tasks, only better nodes are filtered. For one
         task and a thousand nodes these are a handful.
         """
-        root, max_nodes = PreferenceBranch(), len(self._tasks)
-        service_id, group_hash = self._service_id, self._hash
+        root = PreferenceBranch()
+        max_nodes = len(self._tasks)
+        service_id = self._service_id
+        group_hash = self._hash
         for info in nodes:
             active = info.active_by_service.get(service_id, 0)
             branch = root
@@ -187,7 +189,8 @@ class GroupPlacement:
         branches = [
             tree.branches[value] for value in sorted(tree.branches, key=self._branch_sort_key)
         ]
-        placed, tasks_in_open_branches = 0, tree.tasks
+        placed = 0
+        tasks_in_open_branches = tree.tasks
         full = [False] * len(branches)
         while placed < max_tasks and not all(full):
             target, remainder = divmod(
@@ -231,7 +234,9 @@ class GroupPlacement:
 
     def _place_on_nodes(self, max_tasks: int, nodes: Sequence[NodeInfo]) -> int:
         """Place up to `max_tasks` tasks: even out the nodes' load first, then go round-robin."""
-        placed, position, count = 0, 0, len(nodes)
+        placed = 0
+        position = 0
+        count = len(nodes)
         full = [False] * count
         while self._tasks:
             info = nodes[position % count]

@@ -75,7 +75,8 @@ class NodesByLoad:
 
     def update(self, info: NodeInfo) -> None:
         """Add a node, or update it after a change of the node or its tasks."""
-        id, load = info.node.id, info.active
+        id = info.node.id
+        load = info.active
         if not is_ready_and_active(info.node):
             self.remove(id)
         elif self._load_of.get(id) != load:

@@ -119,7 +119,8 @@ class Agent:
     async def _respond_to_command(
         self, request: commands.CommandRequest, writer: asyncio.StreamWriter
     ) -> None:
-        result, error = None, ""
+        result = None
+        error = ""
         try:
             result = await self._execute_command(request.command)
         except (SimswarmError, OSError) as failure:

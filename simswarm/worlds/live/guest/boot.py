@@ -177,7 +177,8 @@ class Boot:
 
     async def end(self) -> None:
         """Kill all processes started since power-on, and wait for the programs to exit."""
-        processes, self._programs = list(self._programs.values()), {}
+        processes = list(self._programs.values())
+        self._programs = {}
         os.kill(self._init, signal.SIGKILL)
         for process in processes:
             _signal_child(process, signal.SIGKILL)

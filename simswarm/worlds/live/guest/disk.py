@@ -34,10 +34,13 @@ RELEASE_SECONDS = 30.0
 _IMAGE = STATE / "disk.ext4"
 _DOCKER_STATE_DIRECTORIES = ("containers", "network", "swarm", "volumes")
 _ATTEMPTS = 50
-_LOOP_CTL_GET_FREE, _LOOP_CONFIGURE, _LO_FLAGS_AUTOCLEAR = 0x4C82, 0x4C0A, 4
+_LOOP_CTL_GET_FREE = 0x4C82
+_LOOP_CONFIGURE = 0x4C0A
+_LO_FLAGS_AUTOCLEAR = 4
 _LOOP_CONFIG = struct.Struct("=I56xI240x")
 """`struct loop_config`: the file's descriptor, and `lo_flags`."""
-_SHUTDOWN, _WITHOUT_FLUSH = 0x8004587D, struct.pack("=I", 2)
+_SHUTDOWN = 0x8004587D
+_WITHOUT_FLUSH = struct.pack("=I", 2)
 
 
 class Disk:

@@ -27,8 +27,10 @@ class LinkFaults:
     def __init__(self) -> None:
         self.is_connected = False
         self._faults: tuple[IncomingFault, ...] = ()
-        self._in_boot, self._outside = build_ruleset(()), build_relay_ruleset(())
-        """The currently installed rulesets, inside and outside the boot's namespace."""
+        self._in_boot = build_ruleset(())
+        """The ruleset that is installed inside the boot's namespace."""
+        self._outside = build_relay_ruleset(())
+        """The ruleset that is installed outside it."""
         self._relay = Relay()
         self._lock = asyncio.Lock()
 
@@ -43,7 +45,8 @@ class LinkFaults:
         await self.disconnect()
         async with self._lock:
             await lan.connect(peers)
-            self.is_connected, self._in_boot = True, build_ruleset(())
+            self.is_connected = True
+            self._in_boot = build_ruleset(())
             await self._apply_fault_rules()
 
     async def disconnect(self) -> None:
@@ -55,7 +58,8 @@ class LinkFaults:
 
     async def _apply_fault_rules(self) -> None:
         faults = self._faults
-        in_boot, outside = build_ruleset(faults), build_relay_ruleset(faults)
+        in_boot = build_ruleset(faults)
+        outside = build_relay_ruleset(faults)
         if self.is_connected and in_boot != self._in_boot:
             await run(*lan.wrap_in_lan_namespace("nft", "-f", "-"), input=in_boot)
             self._in_boot = in_boot
@@ -88,7 +92,8 @@ def build_ruleset(faults: Sequence[IncomingFault]) -> str:
 
 
 def _generate_drop_rules(incoming: IncomingFault) -> Iterator[str]:
-    source, fault = f"ip saddr {lan.lan_address(incoming.peer)}", incoming.fault
+    source = f"ip saddr {lan.lan_address(incoming.peer)}"
+    fault = incoming.fault
     if fault.loss >= MILLION:
         yield f"{source} drop"
         return

@@ -100,7 +100,8 @@ class Power:
     async def switch_off(self, command: PowerOff) -> None:
         """Power off the host and wait for its programs to exit; clean up in the background."""
         await self._lock.acquire()
-        boot, self.boot = self.boot, None
+        boot = self.boot
+        self.boot = None
         is_silent = command.is_silent or command.lose != "nothing"
         try:
             if is_silent and self.faults.is_connected:

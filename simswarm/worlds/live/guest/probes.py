@@ -22,7 +22,9 @@ PROBE_SECONDS = 0.05
 _PROBE = struct.Struct("!BHQ1461x")
 """The mark, the sender's number and the probe's number, padded to the tunnel's largest packet."""
 _BUFFER_BYTES = 4 * 1024 * 1024
-_SO_RCVBUFFORCE, _IP_MTU_DISCOVER = 33, 10  # Linux's; Python has no names for them.
+# Linux's values; Python has no names for them.
+_SO_RCVBUFFORCE = 33
+_IP_MTU_DISCOVER = 10
 
 
 class Probes:

@@ -76,7 +76,8 @@ class ShapedLink:
 
     def delays(self, size: int, now: Instant) -> list[Duration]:
         """Return a delay for each copy of a packet, or an empty list if it is dropped."""
-        fault, waiting = self._fault, 0
+        fault = self._fault
+        waiting = 0
         if self._is_lost_in_burst():
             return []
         if fault.bandwidth:
@@ -103,7 +104,8 @@ class ShapedLink:
         return max(MILLISECOND, self._sample_latency() + self._sample_latency())
 
     def _is_lost_in_burst(self) -> bool:
-        loss, burst = self._fault.loss, self._fault.burst
+        loss = self._fault.loss
+        burst = self._fault.burst
         if not burst:
             return False
         if self._is_losing:
@@ -144,7 +146,8 @@ class Relay(asyncio.DatagramProtocol):
             listening.bind(("", RELAY_PORT))
             loop = asyncio.get_running_loop()
             self._transport, _ = await loop.create_datagram_endpoint(lambda: self, sock=listening)
-        held, self._held = self._held, []
+        held = self._held
+        self._held = []
         for peer, kind, packet in held:
             self._apply_fault_to_packet(peer, kind, packet)
 
@@ -156,7 +159,8 @@ class Relay(asyncio.DatagramProtocol):
         self._apply_fault_to_packet(peer, kind, data)
 
     def _apply_fault_to_packet(self, peer: int, kind: LinkKind, packet: bytes) -> None:
-        link, loop = self._links.get((peer, kind)), asyncio.get_running_loop()
+        link = self._links.get((peer, kind))
+        loop = asyncio.get_running_loop()
         if link is None:
             self._send_packet(packet)
         elif self._delayed + len(self._held) >= MAX_PACKETS:

@@ -91,7 +91,8 @@ class Requests:
             self._last_tick = time.monotonic_ns()
             self._stall_detector = spawn(self._detect_event_loop_stalls())
         self._record_event_loop_tick()
-        sent, client = time.monotonic_ns(), Sender(self._outside)
+        sent = time.monotonic_ns()
+        client = Sender(self._outside)
         if command.task:
             process = self._find_process(command.task)
             if process is None:
@@ -132,7 +133,9 @@ class Exchange:
     def __init__(
         self, command: SendRequest, client: Sender, persistent: dict[str, Connection]
     ) -> None:
-        self._order, self._client, self._persistent = command, client, persistent
+        self._order = command
+        self._client = client
+        self._persistent = persistent
         self._sent = time.monotonic_ns()
         self._connection: Connection | None = None
         self._response: Response | None = None
@@ -154,7 +157,8 @@ class Exchange:
             error = _ERRORS.get(failure.errno or errno.ECONNRESET, "")
             unmeasured = "" if error else f"the client failed: {failure.strerror}"
         latency = time.monotonic_ns() - self._sent
-        response, connection = self._response, self._connection
+        response = self._response
+        connection = self._connection
         self._release_connection(error if response is None else "")
         headers = {} if response is None else response.headers
         return RequestResult(
@@ -196,7 +200,9 @@ class Exchange:
         connection = self._persistent.get(self._order.keep)
         if connection is None or connection.is_busy:
             return None
-        self._connection, self._address, connection.is_busy = connection, connection.address, True
+        self._connection = connection
+        self._address = connection.address
+        connection.is_busy = True
         try:
             if not connection.is_closed:
                 return await self._send_request(connection)
@@ -230,7 +236,8 @@ class Exchange:
 
     def _release_connection(self, error: str) -> None:
         """Keep the connection for reuse, or close it; `error` is the reason if it broke."""
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is None:
             return
         if self._persistent.get(self._order.keep) is connection:

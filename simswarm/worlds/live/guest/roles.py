@@ -47,7 +47,8 @@ def sample_lifecycle(
         listen = startup = startup + forecast.server_start / SECOND
     elif is_request_to_server(config.health):
         startup = None
-    exit, command = behaviour.exit, tuple[str, ...]()
+    exit = behaviour.exit
+    command = tuple[str, ...]()
     if Container("", config, behaviour).start_error:
         exit = Exit(Fixed(0), CANNOT_START)
     elif forecast.is_interpreted:
@@ -76,7 +77,8 @@ def sample_lifecycle(
 def _sample_time_until_healthy(
     config: ContainerConfig, behaviour: ImageBehaviour, startup: float | None, service: Service
 ) -> float | None:
-    test, passes = (config.health or HealthCheck()).test, None
+    test = (config.health or HealthCheck()).test
+    passes = None
     if test:
         passes = health_check_passes(Shell.of(config.task, config), test)
     if passes is False or isinstance(behaviour.healthy, NeverHealthy):

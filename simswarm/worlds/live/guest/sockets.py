@@ -65,7 +65,8 @@ async def look_up(udp: socket.socket, server: tuple[str, int], name: str) -> lis
 
     The query is retransmitted indefinitely until the server responds.
     """
-    loop, query = asyncio.get_running_loop(), DNSRecord.question(name)
+    loop = asyncio.get_running_loop()
+    query = DNSRecord.question(name)
     with contextlib.suppress(OSError, DNSError):
         udp.connect(server)
         while True:
@@ -82,7 +83,11 @@ def has_ipvs() -> bool:
 
     Source: linux/genetlink.h.
     """
-    netlink_generic, controller, is_request, get_family, family_name = 16, 16, 1, 3, 2
+    netlink_generic = 16
+    controller = 16
+    is_request = 1
+    get_family = 3
+    family_name = 2
     name = b"IPVS\0"
     body = struct.pack("=BBxxHH8s", get_family, 1, 4 + len(name), family_name, name)
     header = struct.pack("=IHHII", 16 + len(body), controller, is_request, 1, 0)

@@ -75,7 +75,8 @@ def format_variant_name(programs: Sequence[str], variant: Variant) -> str:
 
 def build_image_archive(runtime: bytes, program_lists: Sequence[Sequence[str]]) -> bytes:
     """Return an archive with every variant of the stub image, for each list of program paths."""
-    files, manifest = {}, []
+    files = {}
+    manifest = []
     runtime_digest = _sha256_hex(runtime)
     for programs in program_lists:
         layers = {runtime_digest: runtime}

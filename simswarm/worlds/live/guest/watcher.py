@@ -87,7 +87,9 @@ class Watcher:
     def __init__(self, power: Power, send: Callable[[commands.Observation], None]) -> None:
         self.running: dict[str, RunningContainer] = {}
         """The running containers, keyed by task ID."""
-        self._power, self._images, self._send = power, Images(power), send
+        self._power = power
+        self._images = Images(power)
+        self._send = send
         self._services: dict[str, commands.Service] = {}
         self._swarm_views: dict[str, SwarmView] = {}
         self._since = 0
@@ -155,7 +157,8 @@ class Watcher:
             self._since = event["timeNano"] + 1
 
     async def _on_engine_event(self, boot: Boot, event: Mapping[str, Any]) -> None:
-        action, labels = event["Action"], event["Actor"]["Attributes"]
+        action = event["Action"]
+        labels = event["Actor"]["Attributes"]
         config = None if action.startswith("exec_") else parse_task_labels(labels)
         if config is None:
             return
@@ -181,7 +184,8 @@ class Watcher:
         details = await _inspect_container(id)
         config = _merge_engine_settings(config, details)
         pid = details.get("State", {}).get("Pid", 0)
-        process, is_started_by_docker = boot.root / "proc" / str(pid), _SIMSWARM_TASK not in labels
+        process = boot.root / "proc" / str(pid)
+        is_started_by_docker = _SIMSWARM_TASK not in labels
         container = RunningContainer(
             id, config, process, pid, is_started_by_docker, asyncio.Event()
         )
@@ -259,9 +263,11 @@ def parse_task_labels(labels: Mapping[str, str]) -> ContainerConfig | None:
         names = ("task", "service", "slot", "image")
         task, service, slot, image = (labels[f"simswarm.{name}"] for name in names)
     elif _DOCKER_TASK in labels:
-        task, service = labels[_DOCKER_TASK], labels["com.docker.swarm.service.name"]
+        task = labels[_DOCKER_TASK]
+        service = labels["com.docker.swarm.service.name"]
         # The task's name is SERVICE.SLOT.ID, with the node's id if it has no slot.
-        slot, image = labels["com.docker.swarm.task.name"].split(".")[-2], labels["image"]
+        slot = labels["com.docker.swarm.task.name"].split(".")[-2]
+        image = labels["image"]
     else:
         return None
     has_slot = slot.isdecimal() and len(slot) < _ID_LENGTH
@@ -271,7 +277,8 @@ def parse_task_labels(labels: Mapping[str, str]) -> ContainerConfig | None:
 def _merge_engine_settings(config: ContainerConfig, details: Mapping[str, Any]) -> ContainerConfig:
     """Return `config` with the settings of the process that are reported by the engine."""
     settings = details.get("Config", {})
-    entrypoint, check = settings.get("Entrypoint") or [], settings.get("Healthcheck") or {}
+    entrypoint = settings.get("Entrypoint") or []
+    check = settings.get("Healthcheck") or {}
     health = HealthCheck(
         tuple(check.get("Test") or ()), check.get("Interval", 0), check.get("Timeout", 0)
     )

@@ -13,14 +13,19 @@ import struct
 from collections.abc import Collection, Iterator
 
 NETLINK_NETFILTER = 12
-GET, DELETE = 0x101, 0x102
-REQUEST, DUMP = 0x1, 0x300
-ERROR, DONE = 2, 3
+GET = 0x101
+DELETE = 0x102
+REQUEST = 0x1
+DUMP = 0x300
+ERROR = 2
+DONE = 3
 NESTED = 0x8000
-ORIGINAL, REPLY = 1, 2
-"""The netlink attribute types of a connection's original and reply tuples."""
+# The netlink attribute types of a connection's original and reply tuples.
+ORIGINAL = 1
+REPLY = 2
 ADDRESSES = 1
-SOURCE, DESTINATION = 1, 2
+SOURCE = 1
+DESTINATION = 2
 
 _MESSAGE = struct.Struct("=IHHII")
 """The netlink message header: length, type, flags, sequence number and sender."""

@@ -20,7 +20,8 @@ from simswarm.worlds.live.network_names import to_engine_name, to_scenario_name
 from simswarm.worlds.live.overlay.forwarding import MTU, Overlay
 from simswarm.worlds.live.overlay.scripts import RESOLVER
 
-ID, ADDRESS = "simswarm.network", "simswarm.network.address"
+ID = "simswarm.network"
+ADDRESS = "simswarm.network.address"
 PREDEFINED = ("bridge", "host")
 DEFAULT_DNS_OPTION = "timeout:5"
 """A harmless option that stops a container from inheriting its host's, such as `ndots`."""

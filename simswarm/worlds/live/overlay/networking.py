@@ -132,7 +132,8 @@ class NodeNetworkManager:
 
     async def _respond_to_dns_query(self, query: bytes, sender: str, is_datagram: bool) -> bytes:
         await self._is_applied.wait()  # Don't resolve a name before its address is routable.
-        tables, task = self._lifecycle.networks, self._find_task_by_address(sender)
+        tables = self._lifecycle.networks
+        task = self._find_task_by_address(sender)
         if tables is None or task is None:
             return b""
         return resolver.build_response(query, tables.discovery, task, is_datagram=is_datagram)

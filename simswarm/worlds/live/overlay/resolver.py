@@ -43,7 +43,8 @@ def build_response(
         request = DNSRecord.parse(query)
     except DNSError:
         return b""
-    reply, question = request.reply(), request.q
+    reply = request.reply()
+    question = request.q
     name = str(question.qname).lower().removesuffix(".")
     addresses = _resolve_addresses(discovery, task, name)
     if question.qtype == QTYPE.A:

@@ -43,7 +43,8 @@ class Caller:
 
     def __init__(self, role: Role) -> None:
         self.swarm_view = role.swarm_view
-        self._service, self._application = role.service, role.application
+        self._service = role.service
+        self._application = role.application
         calls = (*role.application.calls, *role.application.upstreams)
         self._names = [name for call in calls for name in call.names]
         self._cached_targets: dict[str, list[_CallTarget]] = {}

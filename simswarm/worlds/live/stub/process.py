@@ -46,8 +46,10 @@ class Stub:
 
     def __init__(self, role: Role, agent: asyncio.StreamWriter, ended: asyncio.Future[int]) -> None:
         """`ended` is a future that receives the exit code."""
-        self._life, self._application = role.life, role.application
-        self._agent, self._ended = agent, ended
+        self._life = role.life
+        self._application = role.application
+        self._agent = agent
+        self._ended = ended
         self._caller = Caller(role)
         self._server = Server(role, self._caller)
         self._dependencies_ready = asyncio.Event()
@@ -172,7 +174,8 @@ class Stub:
 
     async def _wait_in_queue(self) -> bool:
         """Wait for a free worker if the probe needs one; return False if the probe times out."""
-        timeout, server = self._life.queue_timeout, self._server
+        timeout = self._life.queue_timeout
+        server = self._server
         if timeout is None or await server.wait_for_worker(timeout):
             return True
         self._send_trace_record(
@@ -186,7 +189,8 @@ class Stub:
         The image's built-in check has a very short interval. With long polling, a change is
         detected immediately, but the engine rarely has to start a probe.
         """
-        healthy, hold = self._life.healthy, self._life.probe_hold
+        healthy = self._life.healthy
+        hold = self._life.probe_hold
         if healthy is not None and not (self._has_passed or self._application.needs_for_health):
             await self._dependencies_ready.wait()
             hold = self._life.started + healthy - time.monotonic()

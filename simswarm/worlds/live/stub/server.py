@@ -27,7 +27,9 @@ class Server:
     """The HTTP server of one stub container."""
 
     def __init__(self, role: Role, caller: Caller) -> None:
-        self._role, self._application, self._caller = role, role.application, caller
+        self._role = role
+        self._application = role.application
+        self._caller = caller
         self._workers = asyncio.Semaphore(role.application.capacity or sys.maxsize)
         self._listeners: list[asyncio.Server] = []
         self._idle_connections: set[asyncio.StreamWriter] = set()
@@ -130,7 +132,8 @@ class Server:
         while unsent or remaining:
             count = min(remaining, CHUNK_BYTES)
             writer.write(unsent + b"." * count)
-            unsent, remaining = b"", remaining - count
+            unsent = b""
+            remaining = remaining - count
             await writer.drain()
 
     async def _process_request(self, request: Head) -> Cause | str:

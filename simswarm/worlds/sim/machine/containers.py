@@ -237,7 +237,8 @@ class Container:
         self.started = now
         self.running = self.ran = True
         if new_program is not None:
-            self.program, self.awaits_dependencies = new_program(self), True
+            self.program = new_program(self)
+            self.awaits_dependencies = True
         self.healthy = False if self.has_health_check else None
 
     def set_health(self, now: Instant, *, healthy: bool) -> None:

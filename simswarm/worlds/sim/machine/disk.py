@@ -168,7 +168,8 @@ class Disk:
 
     def _store(self, file: File, write: Write) -> str | None:
         """Apply a write to its file, or return the error that prevents this."""
-        error, space = file.error, self._preallocated
+        error = file.error
+        space = self._preallocated
         if error is None and space is not None and write.records and not space.try_allocate(write):
             error = NO_SPACE
             if is_segment_file(file.name):

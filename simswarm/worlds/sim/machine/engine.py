@@ -397,7 +397,8 @@ class Engine:
         """Send SIGTERM, wait up to `grace` for the container to exit, and return its exit code."""
         container.sigterm_at = self._env.now
         self._readers.on_log_output(container)
-        sigterm, kill_at = container.forecast.sigterm, self._env.now + grace
+        sigterm = container.forecast.sigterm
+        kill_at = self._env.now + grace
         if sigterm == "finish":
             self._set_listening(container, listening=False)
             if container.program is not None:
@@ -421,7 +422,9 @@ class Engine:
         self.memory.add(container)
         self._readers.on_log_output(container)
         self._sink.record_engine_action("start", container.config, None)
-        config, behaviour, listen = container.config, container.behaviour, None
+        config = container.config
+        behaviour = container.behaviour
+        listen = None
         if behaviour.listen is not None:
             listen = self._draw_duration(behaviour.listen, f"{config.task}/listen")
             if (server_start := container.forecast.server_start) is not None:
@@ -454,7 +457,9 @@ class Engine:
 
     def _time_until_ready(self, container: Container, listen: Duration | None) -> Duration | None:
         """Return the time from a container's start until it passes a probe, or None if never."""
-        config, healthy, passes = container.config, container.behaviour.healthy, None
+        config = container.config
+        healthy = container.behaviour.healthy
+        passes = None
         if config.health is not None and not container.behaviour.is_observed:
             passes = health_check_passes(Shell.of(container.id, config), config.health.test)
         if passes is False or isinstance(healthy, NeverHealthy):
@@ -594,7 +599,8 @@ class Engine:
         self._next_start = 0
         self._readers.clear()
         self.images.crash(wipe=wipe)
-        self._available_at, self._fate = None, fate
+        self._available_at = None
+        self._fate = fate
         self.machine.bound_ports = frozenset()  # Containers outside the swarm end with dockerd.
         for container in self.containers.values():
             if wipe or fate == "die":

@@ -70,7 +70,8 @@ def split_appends(writes: Sequence[Write]) -> list[Write]:
     units: list[Write] = []
     for write in writes:
         if write.mode is WriteMode.APPEND:
-            file, token = write.file, write.token
+            file = write.file
+            token = write.token
             units += [Write(file, WriteMode.APPEND, (record,), token) for record in write.records]
         else:
             units.append(write)

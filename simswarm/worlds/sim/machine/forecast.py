@@ -59,8 +59,11 @@ class Forecast(Value, frozen=True):
 def forecast_container(config: ContainerConfig, behaviour: ImageBehaviour) -> Forecast:
     """Predict the life of a container with this configuration and image."""
     config = behaviour.complete(config)
-    words, elapsed = config.command + config.args, 0
-    exit, exit_code, is_interpreted = behaviour.exit, None, not behaviour.is_observed
+    words = config.command + config.args
+    elapsed = 0
+    exit = behaviour.exit
+    exit_code = None
+    is_interpreted = not behaviour.is_observed
     shell = Shell.of(config.task, config)
     process = shell.run(words)
     try:

@@ -134,7 +134,8 @@ class HealthMonitor:
             self._schedule_probe()
 
     def _count_probe(self, began: Duration, passed: bool) -> None:
-        container, check = self.container, self._health_check_config
+        container = self.container
+        check = self._health_check_config
         if passed:
             self._failures = 0
         elif container.healthy or began >= check.start_period:

@@ -155,7 +155,8 @@ class ObservedService(Value, frozen=True):
     @property
     def has_failures(self) -> bool:
         """True if the containers failed in a way that a new release is expected to fix."""
-        known, fixed = self.behaviour, self.without_failures()
+        known = self.behaviour
+        fixed = self.without_failures()
         return (known.start, known.healthy, known.exit) != (fixed.start, fixed.healthy, fixed.exit)
 
     def without_failures(self) -> ImageBehaviour:
@@ -164,7 +165,8 @@ class ObservedService(Value, frozen=True):
         This is the behaviour expected of the service's next release. A failure to create the
         container is kept, because it stems from a wrong setting that a new image doesn't fix.
         """
-        known, usual = self.behaviour, ImageBehaviour()
+        known = self.behaviour
+        usual = ImageBehaviour()
         return replace(
             known,
             start=usual.start if isinstance(known.start, CannotStart) else known.start,
@@ -208,7 +210,8 @@ class Images:
 
         The values that were observed for the container's service replace the defaults.
         """
-        behaviour, known = self.of(image), self.services.get(config.service)
+        behaviour = self.of(image)
+        known = self.services.get(config.service)
         if config.service in self.one_shot:
             behaviour = replace(behaviour, is_one_shot=True)
         if known is None:

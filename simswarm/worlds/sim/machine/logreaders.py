@@ -75,11 +75,13 @@ class LogReaders:
                 self._send_new_lines(id, reader)
 
     def _send_new_lines(self, id: int, reader: _LogReader) -> None:
-        command, container = reader.command, self._containers.get(reader.command.container)
+        command = reader.command
+        container = self._containers.get(reader.command.container)
         if container is None:
             self._finish_reader(id, Failed(f"No such container: {command.container}", missing=True))
             return
-        log, seen = container.log(), max(0, reader.seen_lines)
+        log = container.log()
+        seen = max(0, reader.seen_lines)
         fresh = [LogLine(self._sink.wall(at), text, is_error) for at, text, is_error in log[seen:]]
         chosen = _filter_lines(fresh, command, is_following=reader.seen_lines >= 0)
         reader.seen_lines = len(log)

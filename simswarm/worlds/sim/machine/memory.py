@@ -143,7 +143,8 @@ class MachineMemory:
             self._kill(victim, "node")
         ends = (container.leaks_until for container in self._running)
         leak_end = min((end for end in ends if end is not None and end > now), default=None)
-        used, growth = self._compute_usage(now), 0
+        used = self._compute_usage(now)
+        growth = 0
         if leak_end is not None:
             growth = (self._compute_usage(leak_end) - used) * SECOND // (leak_end - now)
             self._schedule_check(self._find_next_kill(leak_end))
@@ -187,7 +188,8 @@ class MachineMemory:
 
     def _kill(self, container: Container, cause: Literal["limit", "node"]) -> None:
         """Free a container's memory, and schedule its exit."""
-        now, config = self._env.now, container.config
+        now = self._env.now
+        config = container.config
         fields: _Fields = (
             *config.trace_fields,
             ("cause", cause),

@@ -75,7 +75,8 @@ class NodeImages:
     def copy(self) -> NodeImages:
         """Return a copy for dry runs, which emits no events."""
         other = NodeImages(self.registry)
-        other.by_id, other._references = dict(self.by_id), dict(self._references)
+        other.by_id = dict(self.by_id)
+        other._references = dict(self._references)
         other.is_disk_full = self.is_disk_full
         return other
 

@@ -69,9 +69,11 @@ def call_plugin(
     plugin: VolumePlugin | SecretDriver | None
     match command:
         case CallVolumePlugin(name, operation, volume):
-            plugin, stream_name = plugins.volumes.get(name), f"{operation}/{volume}"
+            plugin = plugins.volumes.get(name)
+            stream_name = f"{operation}/{volume}"
         case CallSecretDriver(name, secret, task=task):
-            plugin, stream_name = plugins.secrets.get(name), f"secret/{secret}/{task}"
+            plugin = plugins.secrets.get(name)
+            stream_name = f"secret/{secret}/{task}"
     if plugin is None:
         yield LOOKUP_TIME
     else:

@@ -154,10 +154,13 @@ class Shell:
     def _run_cat_or_ls(self, program: str, words: Sequence[str]) -> Process:
         """Simulate `cat` or `ls`. Only secrets and configs exist, not the image's files."""
         options = [word for word in words if program == "ls" and re.fullmatch("-[1aAl]+", word)]
-        paths, flags = [word for word in words if word not in options], "".join(options)
+        paths = [word for word in words if word not in options]
+        flags = "".join(options)
         if not paths:
             raise UnknownCommand(" ".join([program, *words]))
-        code, output_lines, listings = 0, list[str](), list[list[str]]()
+        code = 0
+        output_lines = list[str]()
+        listings = list[list[str]]()
         for argument in paths:
             path = posixpath.normpath(posixpath.join(self.directory, argument))
             directory = path.rstrip("/") + "/"
@@ -221,9 +224,11 @@ class Shell:
             self._depth -= 1
 
     def _run_script(self, script: _Script) -> Process:
-        code, before = 0, ";"
+        code = 0
+        before = ";"
         for command, separator in script:
-            skip, before = before == ("&&" if code else "||"), separator
+            skip = before == ("&&" if code else "||")
+            before = separator
             self._commands += 1
             if self._commands > COMMAND_LIMIT:
                 raise UnknownCommand(f"more than {COMMAND_LIMIT} commands")
@@ -257,7 +262,8 @@ class Shell:
             if token not in _TO_STDERR
             for word in self._split_into_words(token)
         ]
-        process, redirects = self.run_program(words), any(token in _TO_STDERR for token in tokens)
+        process = self.run_program(words)
+        redirects = any(token in _TO_STDERR for token in tokens)
         while True:
             try:
                 step = next(process)
@@ -267,7 +273,8 @@ class Shell:
 
     def _split_into_words(self, token: str) -> list[str]:
         """Expand a token to words: a shell splits the values of variables outside quotes."""
-        parts, text = _PART.findall(token), self._expand_token(token)
+        parts = _PART.findall(token)
+        text = self._expand_token(token)
         values = "".join(
             self._expand_token(part) for part in parts if "$" in part and part[0] not in "'\""
         )
@@ -316,7 +323,8 @@ def health_check_passes(shell: Shell, test: Sequence[str]) -> bool | None:
 
 def run_to_completion(shell: Shell, words: Sequence[str]) -> tuple[int, str] | None:
     """Run a command, skipping sleeps. Return its exit code and output, or None if unsupported."""
-    process, output = shell.run(words), b""
+    process = shell.run(words)
+    output = b""
     try:
         while True:
             if isinstance(step := next(process), Output):
@@ -328,7 +336,9 @@ def run_to_completion(shell: Shell, words: Sequence[str]) -> tuple[int, str] | N
 
 
 def _tokenize(text: str) -> deque[str]:
-    tokens, position, text = deque[str](), 0, text.strip()
+    tokens = deque[str]()
+    position = 0
+    text = text.strip()
     while position < len(text):
         match = _TOKEN.match(text, position)
         if match is None or _has_shell_expansion(match[1]):

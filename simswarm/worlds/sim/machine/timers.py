@@ -96,7 +96,8 @@ class Timers:
 
     def delay_timers(self, lateness: Sampler | None, draws: Draws) -> None:
         """Delay timers by a random duration from now on. Pass None to remove the delay."""
-        self.lateness, self._draws = lateness, draws
+        self.lateness = lateness
+        self._draws = draws
 
     def draw_lateness(self) -> Duration:
         """Draw the injected delay for the next timer."""

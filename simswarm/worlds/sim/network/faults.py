@@ -173,7 +173,8 @@ class NetworkFaults:
         only: tuple[LinkKind, ...] = LINK_KINDS,
     ) -> FaultID:
         """Apply a fault to the links from `sources` to `targets`, and back unless `oneway`."""
-        from_, to = dict.fromkeys(sources), dict.fromkeys(targets)
+        from_ = dict.fromkeys(sources)
+        to = dict.fromkeys(targets)
 
         def affects(source: str, target: str) -> bool:
             back = not oneway and source in to and target in from_
@@ -214,22 +215,20 @@ class NetworkFaults:
         if start is None or end is None or start == end:
             return condition
         route = self._get_routes_from(start).get(end, [])
-        cut, total = condition.cut or not route, condition.fault
+        cut = condition.cut or not route
+        total = condition.fault
         for ends in pairwise(route):
-            hop, physical_link = (
-                self._combine_direct_faults(*ends, kind),
-                self.topology.graph.edges[ends]["link"],
-            )
+            hop = self._combine_direct_faults(*ends, kind)
+            physical_link = self.topology.graph.edges[ends]["link"]
             plain = LinkFault(latency=physical_link.latency, bandwidth=physical_link.bandwidth)
-            cut, total = (
-                cut or hop.cut,
-                merge_link_faults(total, merge_link_faults(plain, hop.fault)),
-            )
+            cut = cut or hop.cut
+            total = merge_link_faults(total, merge_link_faults(plain, hop.fault))
         return Condition(cut, total)
 
     def find_disconnected_groups(self) -> list[list[str]]:
         """Return the groups of nodes between which no physical route is left."""
-        places, groups = self.topology.places, list[set[str]]()
+        places = self.topology.places
+        groups = list[set[str]]()
         for start in dict.fromkeys(places.values()):
             reached = set(self._get_routes_from(start))
             joined = reached.union(*(group for group in groups if group & reached))
@@ -256,7 +255,8 @@ class NetworkFaults:
         """Merge the faults injected directly between `source` and `target`, ignoring routing."""
         if source == target or not self._faults:
             return HEALTHY
-        cut, total = False, HEALTHY.fault
+        cut = False
+        total = HEALTHY.fault
         for fault in self._faults.values():
             if not fault.is_active_on(source, target, kind):
                 continue
@@ -288,7 +288,8 @@ def _build_partition_predicate(groups: Sequence[Sequence[str]]) -> LinkPredicate
                 raise InvalidSpec(f"{name} can't be in two groups of a partition")
 
     def separates(source: str, target: str) -> bool:
-        source_group, target_group = group_numbers.get(source), group_numbers.get(target)
+        source_group = group_numbers.get(source)
+        target_group = group_numbers.get(target)
         return (
             source_group is not None and target_group is not None and source_group != target_group
         )

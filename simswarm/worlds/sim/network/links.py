@@ -108,7 +108,8 @@ class Link:
 
     def configure(self, profile: LinkProfile, condition: Condition) -> None:
         """Apply a profile and the combined active faults to the link."""
-        self.cut, fault = condition.cut, condition.fault
+        self.cut = condition.cut
+        fault = condition.fault
         if (profile, fault) == self._settings:
             return  # every fault configures all links, and most stay as they are
         self._settings = profile, fault
@@ -142,7 +143,8 @@ class Link:
             or self.selective
         )
         if self._held and not self.holds:
-            held, self._held = self._held, deque()
+            held = self._held
+            self._held = deque()
             for flow, frame in held:
                 flow.on_frame_released(frame)
 

@@ -130,11 +130,13 @@ class Network:
             link.configure(LOOPBACK, HEALTHY)
             return
         profile = self._profile
-        link_profile, is_routed = profile.link, profile.link.routed
+        link_profile = profile.link
+        is_routed = profile.link.routed
         if profile.between_zones is not None:
             zones = (self._ports[link.source].zone, self._ports[link.target].zone)
             if all(zones) and zones[0] != zones[1]:
-                link_profile, is_routed = profile.between_zones, True
+                link_profile = profile.between_zones
+                is_routed = True
         condition = self.faults.condition(link.source, link.target, link.kind)
         link.configure(link_profile, condition)
         link.stalls_streams = link.cut or (

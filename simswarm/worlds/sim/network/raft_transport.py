@@ -83,14 +83,16 @@ class RaftTransport:
         """Queue a Raft frame for a slow link; return False if the caller must send it directly."""
         if peek_tag(frame) not in _RAFT:
             return False
-        peer, incarnation = stream.target.name, stream.source.incarnation
+        peer = stream.target.name
+        incarnation = stream.source.incarnation
         queue = self._queues.get(peer)
         if queue is None or queue.incarnation != incarnation:
             if not (stream.link.is_slow or stream.back.is_slow):
                 return False
             queue = self._queues[peer] = _PeerSendQueue(peer, incarnation)
             self._env.call_in(0, self._send_next_queued_message, queue)
-        channel, now = stream.channel, self._env.now
+        channel = stream.channel
+        now = self._env.now
         last = queue.waiting[-1] if queue.waiting else None
         if last is not None and channel is last.channel is Channel.BULK and last.sent_at == now:
             last.frames.append(frame)
@@ -102,7 +104,9 @@ class RaftTransport:
 
     def _send_next_queued_message(self, queue: _PeerSendQueue) -> None:
         """Complete the Raft RPC in progress, if any, and send the next queued message."""
-        port, failure, queue.failure = self._sender.port, queue.failure, None
+        port = self._sender.port
+        failure = queue.failure
+        queue.failure = None
         if failure is not None and port.incarnation == queue.incarnation:
             self._sender.deliver_input(failure)
         if queue.waiting and port.incarnation == queue.incarnation:

@@ -168,7 +168,8 @@ def _get_connection_kind(channel: Channel) -> int:
 
 def next_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
     """Return the next TCP retransmission time of a frame that was first lost at `lost_at`."""
-    at, timeout = lost_at, RTO
+    at = lost_at
+    timeout = RTO
     while at <= now:
         at += timeout
         timeout = min(2 * timeout, RTO_MAX)
@@ -177,7 +178,8 @@ def next_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
 
 def next_syn_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
     """Return the next retransmission time of a SYN that was first lost at `lost_at`."""
-    at, timeout = lost_at, SYN_TIMEOUT
+    at = lost_at
+    timeout = SYN_TIMEOUT
     while at <= now:
         if at - lost_at >= SYN_LINEAR_TIMEOUTS * SYN_TIMEOUT:
             timeout = min(2 * timeout, RTO_MAX)
@@ -241,7 +243,8 @@ class Stream:
         self._trace_dropped_frame(frame, reason)
 
     def _transmit_frame(self, frame: bytes) -> None:
-        env, link = self._env, self.link
+        env = self._env
+        link = self.link
         now = env.now
         if link.plain:
             at = now + link.delay()
@@ -453,7 +456,8 @@ class Stream:
     def _on_retransmission(self, since: Instant) -> None:
         if self.broken or not self._held or self._held_since != since or self.link.stalls_streams:
             return
-        waiting, self._held = self._held, deque()
+        waiting = self._held
+        self._held = deque()
         for frame in waiting:
             if self._held:
                 self._held.append(frame)  # A frame was held again: the later ones stay behind it.
@@ -468,7 +472,8 @@ class Stream:
         for frame in self._held:
             self._trace_dropped_frame(frame, "stream broke")
         self._held.clear()
-        name, channel = self.target.name, self.channel
+        name = self.target.name
+        channel = self.channel
         if self.source.outgoing[channel].get(name) is self:
             del self.source.outgoing[channel][name]
         if self.target.incoming.get((self.source.name, channel)) is self:
@@ -558,7 +563,8 @@ class Datagrams:
             self._transmit_frame(frame)
 
     def _transmit_frame(self, frame: bytes) -> None:
-        link, now = self.link, self._env.now
+        link = self.link
+        now = self._env.now
         free = link.compute_departure_time(len(frame), now, self._idle_at)
         if free - now > DATAGRAM_BACKLOG:
             self._trace_dropped_frame(frame, "throttled")

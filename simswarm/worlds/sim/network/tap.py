@@ -36,7 +36,8 @@ class MessageTap:
     def record(self, kind: str, source: str, target: str, frame: bytes, reason: str = "") -> None:
         """Record a sent, delivered or dropped frame (encoded message); `reason` explains a drop."""
         name, summary = describe_frame(frame)
-        key, sent = (source, target, frame), kind == "net.sent"
+        key = (source, target, frame)
+        sent = kind == "net.sent"
         fields = (
             ("source", source),
             ("target", target),

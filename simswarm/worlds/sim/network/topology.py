@@ -86,7 +86,8 @@ class PhysicalNetwork:
 
         `broken` names a failed rack or switch, or the two ends of a failed link.
         """
-        start, failed = self.places[node], set(broken)
+        start = self.places[node]
+        failed = set(broken)
         if failed == {start}:
             return []
         if not self.links:

@@ -44,7 +44,9 @@ class Balancer:
     """The external load balancer of one traffic flow."""
 
     def __init__(self, env: SimEnvironment, entropy: Entropy, checks: Checks | None) -> None:
-        self._env, self._entropy, self._checks = env, entropy, checks
+        self._env = env
+        self._entropy = entropy
+        self._checks = checks
         self._backends: dict[str, _Backend] = {}
         self._has_begun = False
 
@@ -82,5 +84,6 @@ class Balancer:
         backend = self._backends[node]
         backend.streak = 0 if is_good == backend.is_up else backend.streak + 1
         if backend.streak >= (HEALTHY_THRESHOLD if is_good else checks.failures):
-            backend.is_up, backend.streak = is_good, 0
+            backend.is_up = is_good
+            backend.streak = 0
             checks.on_change(node, is_good)

@@ -83,7 +83,9 @@ class RequestFailed(Exception):
 
     def __init__(self, error: str, cause: str = "", culprit: Culprit | None = None) -> None:
         super().__init__(error, cause)
-        self.error, self.cause, self.culprit = error, cause, culprit
+        self.error = error
+        self.cause = cause
+        self.culprit = culprit
 
 
 class Responder(Protocol):
@@ -266,8 +268,11 @@ class Exchange:
         on_outcome: Callable[[RequestOutcome], None],
     ) -> None:
         self.spec = spec
-        self._servers, self._entropy, self._on_outcome = servers, entropy, on_outcome
-        self._world, self._env = servers.world, servers.world.env
+        self._servers = servers
+        self._entropy = entropy
+        self._on_outcome = on_outcome
+        self._world = servers.world
+        self._env = servers.world.env
         self._sent = self._env.now
         self.deadline = self._sent + spec.timeout
         self.is_reported = False
@@ -282,7 +287,9 @@ class Exchange:
         self._connection: Connection | None = None
         self._has_unsent_request = False
         """True from the handshake of a new connection until the request gets through."""
-        self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
+        self._cause = ""
+        self._was_callee_down = False
+        self._stuck_since = self._sent
         self._culprit: Culprit | None = None
 
     def start(self) -> None:
@@ -309,8 +316,10 @@ class Exchange:
         If `cause` is empty, a timeout is attributed to the last downstream call.
         """
         if cause != self._cause:
-            self._cause, self._stuck_since = cause, self._env.now
-        self._was_callee_down, self._culprit = False, None
+            self._cause = cause
+            self._stuck_since = self._env.now
+        self._was_callee_down = False
+        self._culprit = None
 
     def on_server_ended(self) -> None:
         """Handle the exit of the container that has accepted the request."""
@@ -323,7 +332,9 @@ class Exchange:
 
     def outcome(self, error: str) -> RequestOutcome:
         """Build the request's outcome from its current state and the given error."""
-        spec, connection, calls = self.spec, self._connection, self.calls
+        spec = self.spec
+        connection = self._connection
+        calls = self.calls
         if self.open_call is not None:
             calls = [*calls, self.open_call.outcome(error)]
         server = None if connection is None else connection.server
@@ -387,7 +398,8 @@ class Exchange:
 
     def _report_outcome(self, error: str) -> None:
         if not self.is_reported:
-            self.is_reported, self._deadline_timer.action = True, None
+            self.is_reported = True
+            self._deadline_timer.action = None
             if self._connect_timer is not None:
                 self._connect_timer.action = None
             outcome = self.outcome(error)
@@ -433,7 +445,8 @@ class Exchange:
         connection = None if spec.pool is None else spec.pool.open.get(self._pool_key)
         if connection is None:
             return
-        self._connection, self._route = connection, connection.path.route
+        self._connection = connection
+        self._route = connection.path.route
         for timeout in generate_data_timeouts(connection.round_trip):
             if cause := self._find_reset_cause(connection):
                 self._drop_connection(cause)
@@ -452,14 +465,16 @@ class Exchange:
 
     def _is_reset_an_error(self, connection: Connection) -> bool:
         """Return True if the caller can't replace a broken connection without failing a call."""
-        pool, path = self.spec.pool, connection.path
+        pool = self.spec.pool
+        path = connection.path
         if pool is None or pool.owner is None or connection.is_closed:
             return False
         return self._servers.get_forwarding_tables(self.spec.node) is path.tables
 
     def _find_reset_cause(self, connection: Connection) -> str:
         """Return the reason why a persistent connection was reset, or an empty string."""
-        path, container = connection.path, connection.server.container
+        path = connection.path
+        container = connection.server.container
         if self._servers.get_forwarding_tables(self.spec.node) is not path.tables:
             return f"{self.spec.node} went down"
         is_powered = self._world.hosts[path.route.node].port.powered
@@ -501,7 +516,8 @@ class Exchange:
 
     def _choose_route(self) -> NodeNetworks:
         """Select the target task on the first SYN, and return the entry node's routing tables."""
-        node, to = self.spec.node, self.spec.to
+        node = self.spec.node
+        to = self.spec.to
         tables = self._servers.get_forwarding_tables(node)
         is_name = isinstance(to, Name)
         # The DNS server of containers is a part of dockerd.
@@ -525,7 +541,8 @@ class Exchange:
         A task's endpoint can arrive one gossip round before its peer entry, so the lookup is
         retried.
         """
-        entry, route = self.spec.node, self._route
+        entry = self.spec.node
+        route = self._route
         if not route.address:
             return
         for _ in range(ARP_ATTEMPTS):
@@ -537,7 +554,8 @@ class Exchange:
         raise RequestFailed(NO_ROUTE, self._cause, self._culprit)
 
     def _explain_missing_node(self) -> str:
-        spec, to = self.spec, self.spec.to
+        spec = self.spec
+        to = self.spec.to
         if to.name == self._route.address:
             return f"{spec.node} knows no task at {to.name}"
         if isinstance(to, Address) and not (to.is_virtual or self._servers.is_in_use(self._route)):
@@ -569,8 +587,10 @@ class Exchange:
     def _send_response(self, connection: Connection, size: int) -> Script:
         if self.is_reported:
             return
-        path, mtu = connection.path, self._servers.mtu(self._route.network)
-        packet_size, segment = min(size + HEADER_BYTES, mtu), max(1, mtu - HEADER_BYTES)
+        path = connection.path
+        mtu = self._servers.mtu(self._route.network)
+        packet_size = min(size + HEADER_BYTES, mtu)
+        segment = max(1, mtu - HEADER_BYTES)
         window = INITIAL_WINDOW * segment
         yield from self._retransmit(lambda: path.find_backward_loss_cause(packet_size), connection)
         if sending := path.compute_transmission_time(min(size, window)):
@@ -594,7 +614,8 @@ class Exchange:
         """Send the caller a TCP reset after the container has exited, if its host is still up."""
         connection = self._connection
         assert connection is not None, "only an accepted request can be reset"
-        node, cause = self._route.node, f"{connection.server.task} ended with the request open"
+        node = self._route.node
+        cause = f"{connection.server.task} ended with the request open"
         if not self._world.hosts[node].port.powered:
             self._record_failure_cause(f"{node} is down", "target_down")
             if self._has_unsent_request:
@@ -628,7 +649,8 @@ class Exchange:
 
     def _find_node_without_power(self) -> Culprit | None:
         """Return the end of the route that is off, which takes precedence over other obstacles."""
-        hosts, target = self._world.hosts, self._route.node
+        hosts = self._world.hosts
+        target = self._route.node
         if target and not hosts[target].port.powered:
             return "target_down"
         return None if hosts[self.spec.node].port.powered else "entry_down"

@@ -25,7 +25,9 @@ class PolledRoutes:
     def __init__(
         self, discovery: Discovery, names: Sequence[str], networks: Sequence[str], entropy: Entropy
     ) -> None:
-        self._discovery, self._names, self._networks = discovery, names, networks
+        self._discovery = discovery
+        self._names = names
+        self._networks = networks
         self._entropy = entropy
         self._found: dict[str, list[Candidates]] = {}
         self._failure = ""

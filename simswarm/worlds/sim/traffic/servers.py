@@ -65,10 +65,14 @@ class Servers:
     """The registry of the simulated application servers in all containers."""
 
     def __init__(self, world: SimulatedWorld, directory: Directory, entropy: Entropy) -> None:
-        self.world, self.directory, self._entropy = world, directory, entropy
+        self.world = world
+        self.directory = directory
+        self._entropy = entropy
         self.open_exchanges = 0
-        self._second, self._retries = 0, 0
-        """The second of the last retry, and the number of retries in it."""
+        self._second = 0
+        """The second of the last retry."""
+        self._retries = 0
+        """The number of retries in that second."""
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
@@ -87,7 +91,8 @@ class Servers:
     def try_consume_retry(self) -> bool:
         """Count a retry against the simulator's limits. Return False if a limit is exceeded."""
         if (second := self.world.now // SECOND) != self._second:
-            self._second, self._retries = second, 0
+            self._second = second
+            self._retries = 0
         self._retries += 1
         return self._retries <= MAX_RETRIES_PER_SECOND and not self.is_full
 
@@ -161,7 +166,8 @@ class Servers:
         Raises:
             RequestFailed: none accepts the connection.
         """
-        route, to = path.route, request.to
+        route = path.route
+        to = request.to
         if not route.address:
             local = [server for server in self._by_service[to.name] if server.node == route.node]
             if not local:
@@ -184,7 +190,8 @@ class Servers:
 
     def _find_closed_port(self, server: Server, to: Destination, port: int | None) -> int | None:
         """Return the container port that a connection reaches, if the server doesn't use it."""
-        forecast, task = server.container.forecast, server.container.config.task
+        forecast = server.container.forecast
+        task = server.container.config.task
         if forecast.ports and isinstance(to, PublishedPort):
             port = self.directory.find_target_port(server.service, task, to)
         return None if port is None or forecast.listens_on(port) else port
@@ -225,7 +232,8 @@ class Servers:
 
     def accepts(self, node: str, port: PublishedPort) -> bool:
         """Return True if a node is expected to accept connections on a published port."""
-        host, tables = self.world.hosts[node], self.get_forwarding_tables(node)
+        host = self.world.hosts[node]
+        tables = self.get_forwarding_tables(node)
         if tables is None or host.paused or not port.number:
             return False
         servers = [
@@ -269,9 +277,13 @@ class Server:
 
     def __init__(self, servers: Servers, node: str, container: Container, entropy: Entropy) -> None:
         config = container.config
-        self.node, self.container, self.service = node, container, config.service
+        self.node = node
+        self.container = container
+        self.service = config.service
         self.task = f"{config.service}.{config.slot or node}"
-        self._servers, self._entropy, self._draws = servers, entropy, Draws(entropy.fork("takes"))
+        self._servers = servers
+        self._entropy = entropy
+        self._draws = Draws(entropy.fork("takes"))
         self._application = servers.directory.application(config.service)
         self._takes = sampler(self._application.takes)
         attachments = servers.directory.attachments(config.service, config.task)
@@ -526,7 +538,8 @@ class Server:
     def _process_request(
         self, exchange: Exchange
     ) -> Generator[Duration | None, None, RequestFailed | None]:
-        application, upstream = self._application, exchange.spec.upstream
+        application = self._application
+        upstream = exchange.spec.upstream
         yield self._draws.duration(self._takes)
         quorum = application.quorum
         if quorum and not self._servers.directory.has_quorum(self.node, quorum):
@@ -554,7 +567,8 @@ class Server:
 
     def _call_with_retries(self, exchange: Exchange, call: Call) -> Generator[None, None, bool]:
         """Make a call for a request, with retries; return True if it succeeds."""
-        servers, context = self._servers, exchange.spec.context
+        servers = self._servers
+        context = exchange.spec.context
         for attempt in range(1 + self._application.retries):
             left = exchange.deadline - servers.world.now
             if left <= 0 or (
@@ -586,7 +600,8 @@ class Server:
         The remaining time is divided equally among the `untried` names, including this one, as
         their connect timeout.
         """
-        servers, context = self._servers, exchange.spec.context
+        servers = self._servers
+        context = exchange.spec.context
         context.calls += 1
         exchange.set_wait_cause("")
         to = self._choose_destination(name)
@@ -594,7 +609,8 @@ class Server:
             exchange.calls.append(self._build_no_destination_outcome(name))
             return False
         left = exchange.deadline - servers.world.now
-        depth, pool = exchange.spec.depth + 1, self._connection_pool if call.is_persistent else None
+        depth = exchange.spec.depth + 1
+        pool = self._connection_pool if call.is_persistent else None
         spec = RequestSpec(self.node, to, call.timeout or left, context, self.service, depth, pool)
         if self._routes is not None:
             callee = servers.get_service_name(to)

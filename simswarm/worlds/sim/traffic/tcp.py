@@ -84,17 +84,20 @@ class Path:
         arp_cache: ArpCache,
     ) -> None:
         """Create a path. `arp_cache` belongs to the container at the end of the route."""
-        self.route, self._arp_cache = route, arp_cache
+        self.route = route
+        self._arp_cache = arp_cache
         self.tables = tables
         """The entry node's routing tables. A restart of the node replaces them with a new object.
         """
-        self._entry, self._target = world.hosts[entry], world.hosts[route.node]
+        self._entry = world.hosts[entry]
+        self._target = world.hosts[route.node]
         self._forward = world.overlay_link(entry, route.node)
         self._back = world.overlay_link(route.node, entry)
 
     def find_forward_loss_cause(self) -> str:
         """Return the reason why a packet to the server is lost, or an empty string."""
-        route, entry = self.route, self._entry.name
+        route = self.route
+        entry = self._entry.name
         if obstacle := self._find_node_failure():
             return obstacle
         is_remote = route.node != entry and self.tables.is_attached_to(route.network)
@@ -139,7 +142,9 @@ class Path:
         neither changes while the client is attached. Here the managers have no record of the
         client, so they release the load balancer's address when the node loses its tasks.
         """
-        entry, target, network = self._entry.name, self._target.name, self.route.network
+        entry = self._entry.name
+        target = self._target.name
+        network = self.route.network
         if entry == target:
             return ""
         addresses = self.tables.list_source_addresses(network)

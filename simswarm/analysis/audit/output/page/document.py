@@ -42,7 +42,8 @@ def render_audit_page(
     }
     replays = {key: get_job_result(job) for key, job in jobs.items()}
     runs = _pack_pages({get_anchor(entry): replays[entry.finding.key].html for entry in entries})
-    script, style = _read_asset("page.js"), _read_asset("page.css")
+    script = _read_asset("page.js")
+    style = _read_asset("page.css")
     policy = build_content_security_policy(script, style)
     return Page(f"""{render_html_head(f"Audit of {report.name}", policy, style)}
 <body>

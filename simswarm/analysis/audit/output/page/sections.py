@@ -45,7 +45,8 @@ class Sections:
 
     def render(self) -> str:
         """Return the header and all sections that have content."""
-        report, summary = self.report, self.summary
+        report = self.report
+        summary = self.summary
         sections = (
             _render_section("Findings", "", map(self._render_group, summary.shown)),
             _render_section("Not checked", _UNCHECKED, [_render_list(report.unchecked)]),
@@ -58,7 +59,8 @@ class Sections:
         return f"{self._render_header()}\n<main>\n{''.join(sections)}</main>"
 
     def _render_header(self) -> str:
-        report, summary = self.report, self.summary
+        report = self.report
+        summary = self.summary
         counts = f"{summary.count(summary.shown)}. {escape_html(CONTRACT)}"
         scope = "".join(f"<p>{escape_html(text)}</p>" for text in describe_scope(report))
         return (
@@ -84,13 +86,15 @@ class Sections:
 
     def _render_finding(self, entry: Entry) -> str:
         """Return a finding's line, which unfolds to its run; page.js adds the player."""
-        finding, replay = entry.finding, self.replays.get(entry.finding.key)
+        finding = entry.finding
+        replay = self.replays.get(entry.finding.key)
         place = escape_html(f"{finding.place.file}:{finding.place.line}")
         if replay is not None:
             action = f"watch at {replay.opens_at / SECOND:.0f} s"
             content = "<noscript><p>Enable JavaScript to watch the run.</p></noscript>"
         else:
-            action, command = "how to watch", "simswarm audit STACK --out DIR"
+            action = "how to watch"
+            command = "simswarm audit STACK --out DIR"
             if self.folder is not None:
                 command = f"simswarm view {shlex.quote(str(self.folder / entry.file_name))}"
             content = _render_code([command])

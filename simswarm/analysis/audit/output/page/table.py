@@ -32,7 +32,8 @@ def render_table(report: Report, summary: Summary) -> str:
 
 
 def _render_cell(report: Report, summary: Summary, service: str, column: str) -> str:
-    cell, text = report.effects[service].get(column), describe_cell(report, service, column)
+    cell = report.effects[service].get(column)
+    text = describe_cell(report, service, column)
     if cell is None:
         return f'<td><span class="muted">{text}</span></td>'
     for group in (*summary.shown, *summary.tabulated):

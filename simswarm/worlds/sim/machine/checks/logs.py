@@ -94,7 +94,8 @@ Options = Mapping[str, str]
 
 def check_log_options(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     """Refuse unknown log driver options, and invalid values that are parsed at creation."""
-    name, options = config.log_driver or DEFAULT_DRIVER, dict(config.options.log_options)
+    name = config.log_driver or DEFAULT_DRIVER
+    options = dict(config.options.log_options)
     if name == "none" or not (options or config.log_driver):
         return
     yield from _check_common_options(options)
@@ -119,7 +120,8 @@ def _has_option(machine: Machine, key: str) -> bool:
 
 
 def _check_common_options(options: Options) -> Iterator[Refusal]:
-    mode, buffer = options.get("mode", ""), options.get("max-buffer-size")
+    mode = options.get("mode", "")
+    buffer = options.get("max-buffer-size")
     if mode not in ("", "blocking", "non-blocking"):
         yield refuse(_KEY, "logger: logging mode not supported: {}", mode)
     elif buffer is not None and mode != "non-blocking":
@@ -174,7 +176,8 @@ def _build_address_error(driver: str, address: str, bad_scheme: str, machine: Ma
 
 def check_log_driver_start(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
     """Refuse invalid log options that the driver parses only when the container starts."""
-    name, options = config.log_driver or DEFAULT_DRIVER, dict(config.options.log_options)
+    name = config.log_driver or DEFAULT_DRIVER
+    options = dict(config.options.log_options)
     if name == "json-file":
         yield from _check_json_file(options)
     elif name == "local":
@@ -187,7 +190,8 @@ def check_log_driver_start(config: ContainerConfig, _: Machine) -> Iterator[Refu
 
 
 def _check_json_file(options: Options) -> Iterator[Refusal]:
-    size, files = options.get("max-size"), options.get("max-file", "1")
+    size = options.get("max-size")
+    files = options.get("max-file", "1")
     compress = options.get("compress", "false")
     if size is not None and not is_valid_size_string(size):
         yield build_logger_error(NOT_A_SIZE, size)
@@ -205,7 +209,8 @@ def _check_json_file(options: Options) -> Iterator[Refusal]:
 
 
 def _check_local(options: Options) -> Iterator[Refusal]:
-    size, files = options.get("max-size", "20m"), options.get("max-file", "5")
+    size = options.get("max-size", "20m")
+    files = options.get("max-file", "5")
     compress = options.get("compress", "true")
     if not is_valid_size_string(size):
         yield build_logger_error("invalid value for max-size: {}: " + NOT_A_SIZE, size, size)

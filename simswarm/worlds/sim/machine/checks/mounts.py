@@ -112,7 +112,8 @@ def check_mount_points(config: ContainerConfig, machine: Machine) -> Iterator[Re
     """Refuse duplicate mount targets, and invalid propagation modes for Docker's data root."""
     targets = set()
     for mount in config.mounts:
-        source, propagation = mount.source, label(mount.options, "bind.propagation")
+        source = mount.source
+        propagation = label(mount.options, "bind.propagation")
         overlaps_data_root = source.startswith(DATA_ROOT) or DATA_ROOT.startswith(source)
         if (
             mount.kind == "bind"
@@ -145,7 +146,8 @@ def check_volume_devices(config: ContainerConfig, machine: Machine) -> Iterator[
     """Refuse a volume whose `device` option is empty, or binds a directory that doesn't exist."""
     for mount in filter(_is_local_volume, config.mounts):
         options = machine.volumes.get(mount.source, _get_driver_options(mount))
-        device, path = options.get("device"), _get_volume_path(mount)
+        device = options.get("device")
+        path = _get_volume_path(mount)
         is_bind = "bind" in options.get("o", "").split(",")
         text = "error while mounting volume '{0}': "
         if device == "" and (options.get("type") or options.get("o")):

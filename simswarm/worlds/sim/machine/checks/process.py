@@ -20,8 +20,9 @@ from simswarm.worlds.sim.machine.checks.refusal import (
 
 MIN_MEMORY = 6 << 20
 CPU = 10**9
-CPU_PERIOD, MIN_CPU_QUOTA = 100_000, 1000
-"""In microseconds."""
+# In microseconds.
+CPU_PERIOD = 100_000
+MIN_CPU_QUOTA = 1000
 MAX_HOSTNAME = 64
 MAX_OOM_SCORE = 1000
 MAX_USER_ID = 2**31 - 1
@@ -172,7 +173,9 @@ def check_kernel_limits(config: ContainerConfig, _: Machine) -> Iterator[Refusal
         yield build_init_error("hostname", "sethostname: invalid argument")
     text = "error setting rlimits for ready process: error setting rlimit type {}: {}"
     for limit in config.options.ulimits:
-        name, soft, hard = limit.name.lower(), limit.soft % 2**64, limit.hard % 2**64
+        name = limit.name.lower()
+        soft = limit.soft % 2**64
+        hard = limit.hard % 2**64
         if name in _ULIMITS and soft > hard:
             yield build_init_error("ulimits", text, _ULIMITS.index(name), "invalid argument")
         elif name == "nofile" and hard > MAX_OPEN_FILES:
