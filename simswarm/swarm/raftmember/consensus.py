@@ -172,8 +172,6 @@ class Consensus:
         # Processes don't start at the same time. Without a random phase, members with the same
         # random election timeout would all campaign at the same instant.
         self._next_tick: Instant = out.now.mono + entropy.fork("phase").integer(1, self._tick)
-        self._reported_missed = 0
-        """The number of missed ticks reported to Raft since the last tick."""
 
     def _recover_from_disk(
         self, settings: GroupSettings, disk: Mapping[str, bytes], entropy: Entropy
@@ -256,9 +254,8 @@ class Consensus:
         `time.Ticker`.
         """
         now = self._out.now.mono
-        if self._leases:
-            self._report_missed_ticks()
-            self._reported_missed = 0
+        if self._leases and (missed := (now - self._next_tick) // self._tick) > 0:
+            self.raw.report_missed_ticks(missed)
         self._next_tick += self._tick
         if self._next_tick <= now:
             self._next_tick += (now - self._next_tick) // self._tick * self._tick + self._tick
@@ -267,15 +264,14 @@ class Consensus:
         self.raw.tick()
         self.ticks_without_leader = 0 if self.raw.raft.leader else self.ticks_without_leader + 1
 
-    def _report_missed_ticks(self) -> None:
-        """Report the ticks that were skipped while the process was suspended.
+    def _run_overdue_tick(self) -> None:
+        """Advance Raft's clock at once if its timer is late, as after a pause of the process.
 
-        With lease reads this must happen before anything else, because the lease may have expired.
+        With lease reads this must happen before anything else. Otherwise a leader would miss that
+        its lease has expired, and a follower would count an old tick toward a lease that it grants.
         """
-        missed = (self._out.now.mono - self._next_tick) // self._tick
-        if missed > self._reported_missed:
-            self.raw.report_missed_ticks(missed - self._reported_missed)
-            self._reported_missed = missed
+        if self._out.now.mono > self._next_tick and not self.halted:
+            self.on_tick()
 
     def receive(self, source: Address, message: RaftMessage) -> None:
         """Handle a Raft message; drop it unless it comes from the sender's known address."""
@@ -308,7 +304,7 @@ class Consensus:
     def _accept_sender(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
         """Return True if the sender is a member, or may be a new member that is not known yet."""
         if self._leases:
-            self._report_missed_ticks()
+            self._run_overdue_tick()
         group = self.group
         peer = message.source
         known = group.find_id_by_address(source)
@@ -420,7 +416,7 @@ class Consensus:
         Return False if no leader is known.
         """
         if self._leases:
-            self._report_missed_ticks()
+            self._run_overdue_tick()
         return self.raw.read_index(request)
 
     def shutdown(self) -> None:
@@ -442,7 +438,7 @@ class Consensus:
             return
         self._processing = True
         if self._leases:
-            self._report_missed_ticks()
+            self._run_overdue_tick()
         raw = self.raw
         raft = self.raw.raft
         had_ready = False
