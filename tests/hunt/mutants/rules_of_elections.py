@@ -12,6 +12,7 @@ from simswarm.swarm.raft.messages import (
     PreVoteReply,
     RequestVote,
     RequestVoteReply,
+    TimeoutNow,
 )
 from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raftmember.wal import WriteAheadLog, read
@@ -248,3 +249,10 @@ def a_new_term_begins_without_a_vote():
     node = member()
     say(node, RequestVote(1, 2, 1, 0, 0))
     return granted(say(node, RequestVote(2, 3, 1, 0, 0))) == [True]
+
+
+@rule("E34")
+def a_transfer_skips_the_pre_vote():
+    node = member(term=1, pre_vote=True)
+    say(node, TimeoutNow(1, 2, 1))
+    return node.raft.role is Role.CANDIDATE

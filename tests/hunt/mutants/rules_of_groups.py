@@ -28,6 +28,7 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.progress import Progress, ProgressState
 from simswarm.swarm.raft.quorum import VoteResult
+from simswarm.swarm.raftmember.snapshots import SnapshotReceiver, split_snapshot
 from tests.hunt.mutants.rules import rule
 from tests.swarm.raft.harness import FixedEntropy, Group, drain, log_of, member, say, settle
 
@@ -68,6 +69,14 @@ def what_follows_a_snapshot_stays():
     node = member(terms=(1, 1, 1))
     install(node, 2, 1)
     return node.raft.last_index == 3
+
+
+@rule("N17")
+def a_newer_snapshot_replaces_a_partial_one():
+    receiver = SnapshotReceiver()
+    older, newer = (InstallSnapshot(1, 2, 1, Snapshot(index, 1, US, b"state")) for index in (4, 8))
+    receiver.add_chunk(split_snapshot(older, 2)[0])
+    return receiver.add_chunk(split_snapshot(newer)[0]) is not None
 
 
 @rule("N02")
