@@ -32,7 +32,7 @@ from simswarm.hunt.raft.leader_checks import LeaderChecker
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import raft_id
 from simswarm.hunt.raft.violations import Checks
-from simswarm.swarm.base.effects import Deliver, Effect, Input, Send
+from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, SetTimer
 from simswarm.swarm.raft import ProgressState, Raft, RequestVote, Role
 from simswarm.swarm.raft.log import Log
 from simswarm.swarm.raft.messages import (
@@ -96,7 +96,7 @@ class ElectionTimeoutChecker:
         ticks = raft.ticks
         if type(input) is Deliver:
             if tag in _LEADER_MESSAGES:
-                self._on_leader_message(raft, input, tag)
+                self._on_leader_message(raft, input, tag, effects)
             elif tag == _PRE_VOTE:
                 self._on_pre_vote(raft, input, effects)
             elif tag == _SNAPSHOT and raft.leader == raft_id(input.source):
@@ -115,13 +115,17 @@ class ElectionTimeoutChecker:
         self._term = raft.term
         self._ticks = ticks
 
-    def _on_leader_message(self, raft: Raft, delivery: Deliver, tag: int) -> None:
+    def _on_leader_message(
+        self, raft: Raft, delivery: Deliver, tag: int, effects: Sequence[Effect]
+    ) -> None:
         source = raft_id(delivery.source)
         term = decode_term(delivery.frame)
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
-            if term > self._term and self._has_live_leader(raft):
+            # With leases, an overdue tick comes first in the same step, and may end the lease.
+            has_ticked = any(type(effect) is SetTimer for effect in effects)
+            if term > self._term and not has_ticked and self._has_live_leader(raft):
                 request = codec.decode(delivery.frame)
                 holds = term != raft.term or (isinstance(request, RequestVote) and request.transfer)
                 text = "{} abandoned its live leader m{} for term {} of the candidate m{}"
