@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple, Self
 
-from simswarm.play.raft_history import RaftHistory
+from simswarm.play.layer_histories import LayerHistories
 from simswarm.play.shell import MemoryFiles
 from simswarm.runner.options import RunOptions
 from simswarm.runner.run_length import require_end_within_limit
@@ -103,7 +103,7 @@ def load_start_scenario(
 class Playground:
     """A simulated cluster that several prompts control. Use it as an async context manager.
 
-    `session`, `engines` and `raft` are replaced by `rewind` and `restart`, so don't keep them
+    `session`, `engines` and `layers` are replaced by `rewind` and `restart`, so don't keep them
     across commands.
     """
 
@@ -118,8 +118,8 @@ class Playground:
             files: The initial files; by default there are none.
         """
         self._start_time = scenario.until or 0
-        self.raft = RaftHistory()
-        self.engines = Engines(Session(scenario, speed, self.raft.attach))
+        self.layers = LayerHistories()
+        self.engines = Engines(Session(scenario, speed, self.layers.attach))
         self.files = files or MemoryFiles()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
         self.differs_from_recording = False
@@ -207,8 +207,8 @@ class Playground:
 
     async def _replace_session(self, scenario: Scenario, end: Instant, state: ApiState) -> None:
         """Replay a scenario up to `end`, and switch to it. A cancellation keeps the old session."""
-        raft = RaftHistory()
-        engines = Engines(Session(scenario, self.session.speed, raft.attach), state)
+        layers = LayerHistories()
+        engines = Engines(Session(scenario, self.session.speed, layers.attach), state)
         await self._stop_clock()
         try:
             await self._replay(engines.session, end)
@@ -216,7 +216,7 @@ class Playground:
                 interrupt()
             engines.session.set_speed(self.session.speed)
             self.engines, engines = engines, self.engines
-            self.raft = raft
+            self.layers = layers
             self.generation += 1
             self.replaced_at = end
             self._release_ports()

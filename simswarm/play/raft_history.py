@@ -27,7 +27,8 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.streams import Datagrams, Stream
 from simswarm.worlds.sim.world import SimulatedWorld
 
-SHOWN_ENTRIES = 8
+KEPT_ENTRIES = 32
+"""The length of a log's end. It exceeds what a card shows, to reach back to a lagging log."""
 MESSAGE_WINDOW: Duration = 3 * SECOND
 """The time for which a message is reported, so that the page can show a burst one by one."""
 HISTORY_LIMIT = 5000
@@ -156,7 +157,7 @@ class RaftHistory:
     def _read_state(self, replica: Replica, previous: MemberState | None) -> MemberState:
         member = replica.consensus.raw.raft
         log = replica.consensus.raw.raft.log
-        first = max(log.compacted_index, log.last_index - SHOWN_ENTRIES) + 1
+        first = max(log.compacted_index, log.last_index - KEPT_ENTRIES) + 1
         entries = tuple(self._describe(entry, replica) for entry in log.entries(first))
         overwritten = tuple(
             entry

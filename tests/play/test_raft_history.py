@@ -7,6 +7,7 @@ from contextlib import closing
 import pytest
 
 from simswarm.play import raft_history
+from simswarm.play.layer_histories import LayerHistories
 from simswarm.play.raft_history import RaftHistory
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import MANUAL, Session
@@ -14,7 +15,7 @@ from simswarm.swarm.base.time import SECOND
 
 SCENARIO = """\
 simswarm: 1
-cluster: {managers: 3, workers: 0}
+cluster: {managers: 3, workers: 0, gossip: true}
 events:
   - {at: 1s, docker: service create -d --name web nginx}
   - {at: 10s, docker: service scale -d web=2}
@@ -58,6 +59,7 @@ def test_the_history_is_bounded(monkeypatch):
 
 @pytest.mark.slow
 def test_observing_changes_neither_the_digest_nor_a_full_trace():
-    watched, plain = (play(observe, "x-trace: full") for observe in (RaftHistory().attach, None))
+    watched = play(LayerHistories().attach, "x-trace: full")
+    plain = play(None, "x-trace: full")
     assert watched.digest == plain.digest
     assert list(watched.trace) == list(plain.trace)

@@ -39,6 +39,7 @@ CLICKS = {
     # The card changes only after the machine has booted, which takes simulated seconds.
     "click Restart": ("[aria-label='Restart node5']", "[role=log]", " s: restart node5"),
     "click a line of the story": (".story li:nth-child(9) button", ".looking-back", ""),
+    "click Trust": ("#layers [value=trust]", ".holdings", ""),
     "click Raft": ("#layers [value=raft]", ".entry", ""),
     "click a log entry": (".entry:last-child", ".layer-caption", "On node1"),
     "click it again": (".entry[aria-pressed=true]", ".layer-caption", "Select one"),

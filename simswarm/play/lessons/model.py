@@ -32,7 +32,7 @@ Pattern = Annotated[Text, AfterValidator(_require_valid_pattern)]
 Paragraph = Annotated[Text, AfterValidator(lambda text: " ".join(text.split()))]
 """Plain text on one line, in which backticks enclose code."""
 Command = Annotated[Text, AfterValidator(str.strip)]
-Layer = Literal["raft", "gossip", "requests"]
+Layer = Literal["raft", "gossip", "requests", "trust"]
 
 
 class DoneWhen(FrozenModel):

@@ -147,7 +147,7 @@ def _set_speed(invocation: Invocation, text: str) -> None:
 async def _step(invocation: Invocation) -> None:
     """Pause the clock, and run until something other than a heartbeat happens."""
     session = invocation.playground.session
-    raft = invocation.playground.raft
+    raft = invocation.playground.layers.raft
     session.set_speed(MANUAL)
     world = session.world
     earlier = raft.last_event

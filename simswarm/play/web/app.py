@@ -38,6 +38,7 @@ _SCRIPTS = (
     "raft.js",
     "gossip.js",
     "requests.js",
+    "trust.js",
     "cluster.js",
     "main.js",
 )

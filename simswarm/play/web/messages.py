@@ -7,7 +7,9 @@ from typing import Annotated, Literal, TypeAlias
 from msgspec import Meta, Raw, Struct
 
 from simswarm.play.election_timers import ElectionTimer
+from simswarm.play.gossip_history import Probe
 from simswarm.play.raft_history import RaftMoment
+from simswarm.play.trust_history import TrustMoment
 from simswarm.swarm.base.values import Labels
 
 MAX_INPUT_LENGTH = 100_000
@@ -150,6 +152,10 @@ class Update(Struct, frozen=True):
     timers: list[ElectionTimer]
     raft: RaftMoment
     """The managers' logs and messages at the time that the page displays."""
+    probe: Probe | None
+    """The gossip probe at that time."""
+    trust: TrustMoment
+    """The nodes' certificates and secrets at that time."""
     nodes: list[NodeDetails]
     services: list[ServiceDetails]
     run_version: int

@@ -10,6 +10,7 @@ from simswarm.play.web.network_history import NetworkHistory
 from simswarm.report.viewer import RunDataBuilder
 from simswarm.serve.session import Session
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
 
 MAX_TIME_SHARE = 0.2
 """The largest share of real time that is spent on building the data."""
@@ -36,7 +37,7 @@ class RunFeed:
         """Rebuild the data if it is out of date, unless the builds have used up their share."""
         if self._source is None or self._source[0] is not session:
             # Reading a whole trace after a rewind is slow, but must not delay the next builds.
-            self._source = session, RunDataBuilder(session.runner.scenario)
+            self._source = session, RunDataBuilder(session.runner.scenario, _is_narrated)
             self._network = NetworkHistory(has_gossip=session.runner.scenario.cluster.gossip)
             self._build(*self._source)
             return
@@ -61,3 +62,21 @@ class RunFeed:
         if encoded != self.json:
             self.version = self.version + 1
             self.json = encoded
+
+
+def _is_narrated(record: TraceRecord) -> bool:
+    """Return False for the commands and requests that the terminal already shows.
+
+    A prompt adds `--host` to each command. The story keeps failed requests, to name their cause.
+    """
+    match record.kind:
+        case "event" if record.get("action") == "request":
+            return bool(record.get("remark"))
+        case "event":
+            return not str(record.get("text")).startswith("docker --host ")
+        case "call":
+            return not str(record.get("method")).startswith("--host ")
+        case "traffic.response":
+            return bool(record.get("error"))
+        case _:
+            return True

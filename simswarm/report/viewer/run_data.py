@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
@@ -26,10 +26,14 @@ MAX_POINTS = 1_000
 class RunDataBuilder:
     """Converts a growing trace to the data of the script's `RunView`, reading each record once."""
 
-    def __init__(self, scenario: Scenario) -> None:
+    def __init__(
+        self, scenario: Scenario, is_narrated: Callable[[TraceRecord], bool] = lambda _: True
+    ) -> None:
+        """Create an empty builder. The story reads only the records that `is_narrated` accepts."""
         self.record_count = 0
         """The number of records added so far, which is the position of the next one."""
         self._scenario = scenario
+        self._is_narrated = is_narrated
         self._tracks = Tracks()
         self._paths = TaskPaths()
         self._story = Story(scenario)
@@ -43,7 +47,8 @@ class RunDataBuilder:
             self.record_count += 1
             self._tracks.on_record(record)
             self._paths.on_record(record)
-            self._story.on_record(record)
+            if self._is_narrated(record):
+                self._story.on_record(record)
             if record.kind in OUTAGE_KINDS or record.kind.startswith("engine."):
                 self._traffic_records.append(record)
 

@@ -61,6 +61,27 @@ def test_the_cards_show_each_nodes_member_list_also_after_a_rewind(tab, server):
     assert expect_member_lists(tab, server) == {MemberState.ALIVE}
 
 
+def test_an_indirect_ping_is_drawn_around_a_broken_link(tab, server):
+    server.run(f"{SWARM}\nsleep 5; sim event '{{link: {{from: node2, to: node3, loss: 100%}}}}'")
+    for _ in range(20):
+        server.run("sleep 0.5")
+        if len((probe := server.call("poll")["probe"])["messages"]) > 2:
+            break
+    prober = probe["prober"]
+    (target,) = {"node2", "node3"} - {prober}
+    open_layer(tab, server, "Gossip")
+    arrows = {
+        ".ping.lost": [f"{prober} to {target}: 1. ping (lost)"],
+        ".ping-request": [f"{prober} to node1: 2. ping {target} for me"],
+        ".relay": [f"node1 to {target}: 3. ping for {prober}"],
+        ".ack": [f"{target} to node1: 4. ack", f"node1 to {prober}: 5. ack from {target}"],
+    }
+    for kind, titles in arrows.items():
+        expect(tab.locator(f".message{kind} title")).to_have_text(titles)
+    expect(tab.locator(".layer-caption")).to_contain_text("An ack arrives through node1")
+    assert_accessible(tab)
+
+
 def test_the_gossip_layer_says_that_gossip_is_off(tab, monkeypatch, request):
     scenario = load_start_scenario(settings={"cluster.gossip": False, "cluster.requests": False})
     monkeypatch.setattr("tests.play.web.served.load_start_scenario", lambda **_: scenario)

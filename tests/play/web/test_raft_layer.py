@@ -43,9 +43,19 @@ def read_members(server):
 def expect_logs(tab, members):
     names = {member.id: name for name, member in members.items()}
     for name, member in members.items():
-        entries, commit = member.log.entries()[-8:], member.log.committed
+        expect(card(tab, name).locator(".commit")).to_have_text(
+            f"commit index {member.log.committed}"
+        )
+        expect(card(tab, name).locator(".entry small").last).to_have_text(
+            str(member.log.last_index)
+        )
+    indexes = card(tab, "node1").locator(".log small").all_inner_texts()
+    assert len(indexes) == 8
+    for name, member in members.items():
+        entries = [entry for entry in member.log.entries() if str(entry.index) in indexes]
+        commit = member.log.committed
         shown = card(tab, name)
-        expect(shown.locator(".commit")).to_have_text(f"commit index {commit}")
+        expect(shown.locator(".log small")).to_have_text(indexes)
         expect(shown.locator(".entry small")).to_have_text([str(entry.index) for entry in entries])
         expect(shown.locator(".entry .task")).to_have_text([str(entry.term) for entry in entries])
         committed = sum(entry.index <= commit for entry in entries)
@@ -150,7 +160,13 @@ def test_the_digest_is_the_same_with_any_layer_and_speed(tab):
 
     def watch(server):
         tab.goto(server.url)
-        for layer, speed in {"Raft": 0.1, "Gossip": 1, "Requests": 10, "Tasks": 0}.items():
+        for layer, speed in {
+            "Raft": 0.1,
+            "Gossip": 1,
+            "Requests": 10,
+            "Trust": 1,
+            "Tasks": 0,
+        }.items():
             button(tab, layer).click()
             server.run(f"sim speed {speed}; sleep 0.02; sim step")
 

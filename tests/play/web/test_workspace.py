@@ -148,6 +148,20 @@ def test_a_lesson_starts_at_real_time_although_the_clock_was_paused():
 
 
 def test_the_story_names_a_failed_command_once_and_in_full(server):
-    server.run("docker swarm init; sleep 1; docker service rm nothing")
+    server.run("docker swarm init; sim event '{docker: service rm nothing}'; sleep 1")
     (line,) = [text for _, text, *_ in server.call("poll")["run"]["story"] if "nothing" in text]
-    assert line.startswith("docker --host node1 service rm nothing failed: ")
+    assert line.startswith("docker service rm nothing failed: ")
+
+
+def test_the_story_leaves_out_typed_commands_and_names_only_the_cause_of_a_failed_request(server):
+    def read_story():
+        return [text for _, text, *_ in server.call("poll")["run"]["story"]]
+
+    server.run("docker swarm init; docker service create -p 80:80 --name web nginx; sleep 5")
+    earlier = read_story()
+    assert "web is deployed: 1 task of nginx:latest" in earlier
+    server.run("docker service rm nothing; curl node1; curl node1:81")
+    wait_until(lambda: "node1:81" in read_story()[-1])
+    cause = "connection refused (node1 knows no task behind port 81)"
+    assert read_story() == [*earlier, f"the request to node1:81 fails: {cause}"]
+    assert [text for text in earlier if "docker" in text] == []

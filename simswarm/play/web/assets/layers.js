@@ -10,7 +10,7 @@
  * - `countTracks(frame)` returns the number of arrows above each other that need room; by default 1.
  * - `caption(frame)` returns the elements for the line below the cards, such as a legend.
  */
-const LAYERS = { tasks: {}, raft: {}, gossip: {}, requests: {} };
+const LAYERS = { tasks: {}, raft: {}, gossip: {}, requests: {}, trust: {} };
 const LOST_AT = 0.85; // the share of its way after which a lost message ends
 const [TRACK_SPACING, MAX_TRACK_HEIGHT] = [9, 22]; // of arrows beside and above each other, in pixels
 

@@ -89,9 +89,10 @@ class PlaygroundPage {
     const { now, speed, replayed } = this.state;
     const { past, summary } = this.cluster;
     this.connection.lookAt(past);
-    // Two rows of cards need more room, and so do the logs and messages of Raft.
+    // Two rows of cards need more room, and so do the layers with much on or above the cards.
     const nodes = this.state.consoles.length;
-    const share = this.cluster.layers.name === "raft" ? (nodes > 4 ? 29 : 36) : nodes > MAX_COLUMNS ? 38 : 44;
+    const isTall = ["raft", "gossip", "trust"].includes(this.cluster.layers.name);
+    const share = isTall ? (nodes > 4 ? 29 : 36) : nodes > MAX_COLUMNS ? 38 : 44;
     if (!this.divider.isMoved) this.divider.resize(share);
     setText(byId("clock"), seconds(past ?? now));
     setText(byId("summary"), summary);

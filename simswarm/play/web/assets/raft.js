@@ -2,6 +2,17 @@
 
 const SHOWN_MS = 450; // the real time for which a message is shown before the next one on its link
 const STILL_MS = 1100; // older messages are not in a still picture; heartbeats are a second apart
+const [LOG_COLUMNS, NARROW_LOG_COLUMNS] = [8, 5];
+
+/**
+ * Return the indexes that every card shows, beginning with the most important one. They lead back from
+ * the end of each log in turn, so that the place where a lagging log differs stays in view.
+ */
+function chooseIndexes(members) {
+  const ends = Object.values(members).map(({ entries }) => entries.at(-1)?.index ?? 0).sort((a, b) => b - a);
+  const indexes = Array.from({ length: LOG_COLUMNS }, (_, back) => ends.map((end) => end - back)).flat();
+  return [...new Set(indexes)].filter((index) => index > 0).slice(0, LOG_COLUMNS);
+}
 
 class RaftLayer {
   constructor() {
@@ -21,12 +32,23 @@ class RaftLayer {
       };
       return html("button", { class: kind, "data-key": entry.index, "aria-pressed": isSelected, onclick }, content);
     };
+    const indexes = chooseIndexes(update.raft.members);
+    const column = (index, n) => {
+      const isAfterGap = n > 0 && !indexes.includes(index - 1);
+      const kind = `${isAfterGap ? " after-gap" : ""}${indexes.indexOf(index) >= NARROW_LOG_COLUMNS ? " optional" : ""}`;
+      const entry = entries.find((other) => other.index === index);
+      if (!entry) {
+        const isOld = index <= (entries.at(-1)?.index ?? commit);
+        const title = isOld ? `entry ${index} is too old to be shown` : `no entry ${index}`;
+        return html("span", { class: `absent${kind}`, title, role: "img", "aria-label": title },
+          html("span", {}, isOld ? "…" : "–"), html("small", {}, `${index}`));
+      }
+      const title = `${entryTitle(index, entry.term, commit)}: ${entry.text}`;
+      return fill(button(entry, `entry${kind}`), { title, "aria-label": title }, entryBox(index, entry.term, commit));
+    };
     return [
       html("p", "vote", vote ? ["voted for ", html("b", {}, vote === name ? "itself" : vote)] : "no vote", ` in term ${term}`),
-      html("div", { class: "log", role: "group", "aria-label": `log of ${name}` }, entries.map((entry) => {
-        const title = `${entryTitle(entry.index, entry.term, commit)}: ${entry.text}`;
-        return fill(button(entry, "entry"), { title, "aria-label": title }, entryBox(entry.index, entry.term, commit));
-      })),
+      html("div", { class: "log", role: "group", "aria-label": `log of ${name}` }, indexes.toSorted((a, b) => a - b).map(column)),
       html("p", "commit", "commit index ", html("b", {}, `${commit}`)),
       overwritten.length > 0 && html("p", "overwritten alarm", "overwritten:",
         overwritten.map((entry) => [" ", button(entry, "link", `${entry.index} of term ${entry.term}`)])),

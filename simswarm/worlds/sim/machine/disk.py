@@ -110,6 +110,10 @@ class Disk:
             file.error = None
         return contents
 
+    def has_file(self, name: str) -> bool:
+        """Return True if a file exists durably. Unlike `load`, this changes nothing."""
+        return name in self._files and self._files[name].exists
+
     def place(self, name: str, record: bytes) -> None:
         """Create a file with one record, before the machine's first boot."""
         file = self._files[name] = File(name, self._spill_file)
