@@ -24,14 +24,13 @@ import simswarm
 from simswarm.cli.app import run as command
 from simswarm.files.userfiles import replace_atomically
 from simswarm.play.lessons import load_lesson
-from tests.play.web.served import served_page
+from tests.play.web.served import served_page, wait_until
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
 EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py|sh))\n.*?)^```", re.MULTILINE | re.DOTALL)
-MAX_STEPS = 30  # from the crash of the leader to the first vote
 
 
 def write_examples(page: Path, folder: Path) -> None:
@@ -63,19 +62,17 @@ def screenshot_playground(browser: str) -> bytes:
     lesson = load_lesson("failover")
     with served_page(lessons=[lesson]) as server, sync_playwright() as playwright:
         server.call("lesson", position=0)
-        server.run("sim speed 0; clear")  # A paused clock makes the steps run without waiting.
-        commands = [step.command for step in lesson.steps]
-        for step in lesson.steps[: commands.index("sim crash node1") + 1]:
-            server.run(step.command, step.node)
-        for _ in range(MAX_STEPS):
-            server.run("sim step", "node3")
-            if any("granted" in sent["label"] for sent in server.call("poll")["raft"]["messages"]):
-                break
+        vote = [step.wait_until for step in lesson.steps].index("the follower votes")
+        for step in lesson.steps[: vote + 1]:
+            if step.node is not None and step.command is not None:
+                server.run(step.command, step.node)
+            else:
+                server.call("clock/speed", speed=100)
+                wait_until(lambda: server.call("poll")["speed"] == 0)
         chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
         tab = chromium.new_page(viewport={"width": 1366, "height": 768})
         tab.set_default_timeout(120_000)
         tab.goto(server.url)
-        tab.click("#layers [value=raft]")
         tab.wait_for_selector(".message.vote")
         return tab.screenshot(animations="disabled")
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 from typing import Literal
 
-from simswarm.play.raft_history import HISTORY_LIMIT, MESSAGE_WINDOW, Fate
+from simswarm.play.raft_history import HISTORY_LIMIT, MESSAGE_WINDOW, Fate, list_newer
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Send
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -55,8 +55,8 @@ class GossipHistory:
     """An observer of the pings and acks between the nodes of a world."""
 
     def __init__(self) -> None:
-        self.last_event: PingMessage | None = None
-        """The message of a followed probe that was last sent, delivered or lost."""
+        self._messages: deque[tuple[Instant, PingMessage]] = deque(maxlen=HISTORY_LIMIT)
+        """The messages of the followed probes, each time that one was sent, delivered or lost."""
         self._probes: deque[tuple[Instant, Probe]] = deque(maxlen=HISTORY_LIMIT)
         """The followed probe after each of its changes."""
         self._probe = Probe(0, "", "")
@@ -80,6 +80,13 @@ class GossipHistory:
             if t <= at:
                 return probe if t >= at - MESSAGE_WINDOW else None
         return None
+
+    def describe_events(self, after: Instant) -> list[str]:
+        """Describe the messages that were sent, delivered or lost after a session time."""
+        return [
+            f"{message.source} to {message.target}: {message.label} ({message.fate})"
+            for message in list_newer(self._messages, after + self._world.origin)
+        ]
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Ignore boots."""
@@ -147,7 +154,7 @@ class GossipHistory:
         messages = (*earlier[:position], message, *earlier[position + 1 :])
         self._probe = replace(self._probe, messages=messages)
         self._probes.append((self._world.env.now, self._probe))
-        self.last_event = message
+        self._messages.append((self._world.env.now, message))
 
 
 def _decode_first_part(frame: bytes) -> Part | None:

@@ -11,7 +11,7 @@ from simswarm.worlds.sim.world import SimulatedWorld
 class LayerHistories:
     """The observers of one session, named after their layers.
 
-    The `last_event` of each is replaced by a new object whenever its layer has something new.
+    Each has `describe_events`, which lists what its layer has drawn since a time.
     """
 
     def __init__(self) -> None:

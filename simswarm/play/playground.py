@@ -7,7 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple, Self
+from typing import Any, NamedTuple, Protocol, Self
 
 from simswarm.play.layer_histories import LayerHistories
 from simswarm.play.shell import MemoryFiles
@@ -62,6 +62,16 @@ class FinishedCommand(NamedTuple):
     """The session time at which the command line ended."""
     calls: Sequence[ProgramCall]
     """The last programs that the command line ran, without the shell's own, such as `echo`."""
+
+
+class ClockOwner(Protocol):
+    """A lesson, which observes the playground in order to pause its clock."""
+
+    def on_instant(self) -> None:
+        """Observe the simulation; see `Session.on_instant`."""
+
+    def on_command(self) -> None:
+        """Observe the playground after a command line has ended."""
 
 
 def load_start_scenario(
@@ -136,7 +146,11 @@ class Playground:
         """The callbacks that interrupt running commands before the session is replaced."""
         self._clock: asyncio.Task[None] | None = None
         self._owner: asyncio.Task[Any] | None = None
-        self._replacing = asyncio.Lock()
+        self.replacing = asyncio.Lock()
+        """The lock that a rewind or restart holds."""
+        self.clock_owner: ClockOwner | None = None
+        """The current lesson, or None in free play. Use `set_clock_owner` to change it."""
+        self._last_pause: tuple[Instant, str | None] = (0, None)
 
     async def __aenter__(self) -> Self:
         self._owner = asyncio.current_task()
@@ -163,6 +177,28 @@ class Playground:
         """The names of all machines, whether or not they are running or in a swarm."""
         return tuple(self.engines.hosts)
 
+    def set_clock_owner(self, owner: ClockOwner | None) -> None:
+        """Let a lesson observe this session and its replacements, or end that with None."""
+        self.clock_owner = owner
+        self.session.on_instant = None if owner is None else owner.on_instant
+
+    def pause(self, reason: str | None) -> None:
+        """Pause the clock. `reason` describes the event at which it stops."""
+        self.session.set_speed(MANUAL)
+        self._last_pause = (self.session.now, reason)
+
+    @property
+    def pause_reason(self) -> str | None:
+        """The reason that was passed to `pause`, or None if time has passed since."""
+        paused_at, reason = self._last_pause
+        return reason if paused_at == self.session.now else None
+
+    def describe_pause(self) -> str | None:
+        """Return `pause_reason` with its time, or None if there is no reason."""
+        if self.pause_reason is None:
+            return None
+        return f"paused at {self.session.now / SECOND:.4f} s: {self.pause_reason}"
+
     async def wait(self, span: Duration) -> None:
         """Let `span` of simulated time pass: at the current speed, or at once while paused."""
         end = self.session.now + span
@@ -186,10 +222,12 @@ class Playground:
         self.history.append(
             FinishedCommand(number, node, line, status, output, started, finished, calls)
         )
+        if self.clock_owner is not None:
+            self.clock_owner.on_command()
 
     async def rewind(self, to: Instant) -> None:
         """Continue from an earlier session time, and discard all later events. Files are kept."""
-        async with self._replacing:
+        async with self.replacing:
             to = min(to, self.session.now)
             scenario = _drop_later_events(
                 self.session.recorder.build_scenario(self.session.now), to
@@ -201,7 +239,7 @@ class Playground:
 
     async def restart(self, scenario: Scenario) -> None:
         """Discard the session, and start from a result of `load_start_scenario`. Files are kept."""
-        async with self._replacing:
+        async with self.replacing:
             await self._replace_session(scenario, scenario.until or 0, ApiState())
             self.earliest_rewind = 0
 
@@ -214,7 +252,9 @@ class Playground:
             await self._replay(engines.session, end)
             for interrupt in self.before_replacement:
                 interrupt()
-            engines.session.set_speed(self.session.speed)
+            engines.session.set_speed(self.session.speed if self.clock_owner is None else MANUAL)
+            engines.session.on_instant = self.session.on_instant
+            self._last_pause = (0, None)
             self.engines, engines = engines, self.engines
             self.layers = layers
             self.generation += 1

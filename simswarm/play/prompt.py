@@ -30,7 +30,7 @@ from simswarm.play.programs.registry import PROGRAMS, SHELL_DEFINITIONS
 from simswarm.play.programs.system import MAX_SLEEP
 from simswarm.play.shell import HOME, MAX_OUTPUT_BYTES, Shell, ShellCall, Sink
 from simswarm.serve.app import BUG_PREFIX
-from simswarm.serve.session import MANUAL, Session
+from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
 
@@ -51,11 +51,11 @@ _FILTERED_FOLLOWER = re.compile(r"\bdocker\b.*\b(events|logs|ping)\b.*[|>]")
 class _Execution:
     """The output and resource use of the command line that is running."""
 
-    def __init__(self, front_end: FrontEnd, session: Session) -> None:
+    def __init__(self, front_end: FrontEnd, playground: Playground) -> None:
         self._front_end = front_end
-        self.started = session.now
+        self.started = playground.session.now
         self.drives_clock_until: Instant | None = None
-        self.adapt_to_speed(session)
+        self.adapt_to_speed(playground)
         self.output_tail = ""
         self.output_bytes = 0
         self.program_calls = 0
@@ -63,11 +63,12 @@ class _Execution:
         self.abort: CommandError | None = None
         """The reason why the command line was stopped early."""
 
-    def adapt_to_speed(self, session: Session) -> None:
-        """Let the command line advance the clock only if the clock is paused now."""
+    def adapt_to_speed(self, playground: Playground) -> None:
+        """Let the command line advance the clock only if it is paused, or a lesson may pause it."""
         if self._front_end.is_interactive:
-            allowance = PAUSED_ALLOWANCE if session.speed == MANUAL else 0
-            self.drives_clock_until = session.now + allowance
+            may_drive = playground.session.speed == MANUAL or playground.clock_owner is not None
+            allowance = PAUSED_ALLOWANCE if may_drive else 0
+            self.drives_clock_until = playground.session.now + allowance
 
     def write(self, text: str) -> None:
         if text:
@@ -150,7 +151,7 @@ class Prompt:
         text = _make_encodable(text)
         node = self.node
         recorded = self._reader.command if isinstance(self._reader, Question) else text
-        execution = self._execution = _Execution(self._front_end, self._playground.session)
+        execution = self._execution = _Execution(self._front_end, self._playground)
         try:
             self._status = await self._run_command(text, execution)
         except CommandError as error:
@@ -254,7 +255,7 @@ class Prompt:
             node = targets[-1] if targets else invocation.node
             execution.last_calls.append(ProgramCall(node, name, call.arguments))
             if name == "sim" and self._playground.session.speed != speed:
-                execution.adapt_to_speed(self._playground.session)  # as in `sim speed 0; sleep 5`
+                execution.adapt_to_speed(self._playground)  # as in `sim speed 0; sleep 5`
 
     def _check_script_limits(self) -> None:
         """Stop a script's command that appears to be an endless loop."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from itertools import count
+from itertools import count, takewhile
 from typing import Literal, TypeVar
 from zlib import crc32
 
@@ -91,8 +91,6 @@ class RaftHistory:
     """An observer of the Raft members of a world, and of the messages between them."""
 
     def __init__(self) -> None:
-        self.last_event: Message | tuple[str, MemberState | None] | None = None
-        """The latest message other than a heartbeat, or the latest change of a node's state."""
         self._states: dict[str, deque[tuple[Instant, MemberState | None]]] = defaultdict(
             lambda: deque(maxlen=HISTORY_LIMIT)
         )
@@ -126,6 +124,18 @@ class RaftHistory:
                 newest[key] = replace(message, age=(at - t) // MILLISECOND)
         return RaftMoment(members, sorted(newest.values(), key=lambda message: message.number))
 
+    def describe_events(self, after: Instant) -> list[str]:
+        """Describe the messages, except heartbeats, and the new states after a session time."""
+        after += self._world.origin
+        events = [
+            f"{message.source} to {message.target}: {message.label} ({message.fate})"
+            for message in list_newer(self._messages, after)
+            if message.kind != "heartbeat"
+        ]
+        for name, states in self._states.items():
+            events += [_describe_state(name, state) for state in list_newer(states, after)]
+        return events
+
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         self._record_state(host)
 
@@ -152,7 +162,6 @@ class RaftHistory:
         previous = states[-1][1] if states else None
         state = None if manager is None else self._read_state(manager.replica, previous)
         states.append((self._world.env.now, state))
-        self.last_event = host.name, state
 
     def _read_state(self, replica: Replica, previous: MemberState | None) -> MemberState:
         member = replica.consensus.raw.raft
@@ -200,8 +209,20 @@ class RaftHistory:
         else:
             return
         self._messages.append((self._world.env.now, message))
-        if message.kind != "heartbeat":
-            self.last_event = message
+
+
+def list_newer(history: deque[tuple[Instant, ValueT]], after: Instant) -> list[ValueT]:
+    """Return the values of a history that are newer than a time, oldest first."""
+    newest_first = takewhile(lambda item: item[0] > after, reversed(history))
+    return [value for _, value in newest_first][::-1]
+
+
+def _describe_state(name: str, state: MemberState | None) -> str:
+    if state is None:
+        return f"{name} leaves the Raft group"
+    vote = f"voted for {state.vote}" if state.vote else "no vote"
+    text = f"{name}: term {state.term}, {vote}, commit index {state.commit}"
+    return f"{text}, entry {state.overwritten[0].index} overwritten" if state.overwritten else text
 
 
 def _drop_oldest(items: dict[KeyT, ValueT]) -> None:

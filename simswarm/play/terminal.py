@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -15,6 +16,7 @@ from simswarm.play.completion import complete
 from simswarm.play.lessons import (
     Lesson,
     LessonProgress,
+    format_overdue_step,
     format_progress,
     format_unfinished_step,
     start_lesson,
@@ -23,6 +25,7 @@ from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
 from simswarm.play.program import NOT_FOUND, CommandError
 from simswarm.play.prompt import Prompt, is_blank
 from simswarm.serve.endpoints.simulation_control import list_violations
+from simswarm.serve.session import MANUAL, MAX_SPEED_FACTOR, TURN_SECONDS
 from simswarm.swarm.base.errors import describe_os_error
 from simswarm.swarm.base.printable import printable
 
@@ -52,6 +55,8 @@ class Terminal:
         self.prompt = Prompt(playground, self)
         self._is_line_open = False
         self._lesson: LessonProgress | None = None
+        self._shown_steps: int | None = None
+        """The number of steps that were done when the lesson's text was last printed."""
         self._violations: set[str] = set()
         self._has_unknown_command = False
         self._has_unfinished_lesson = False
@@ -100,9 +105,9 @@ class Terminal:
             self.notify(DIFFERENT_RUN_WARNING)
         if lesson is not None:
             self._lesson = await start_lesson(self._playground, lesson)
-            self.notify(format_progress(self._lesson))
             self.prompt.close()  # The lesson has replaced the machines.
             self.prompt = Prompt(self._playground, self)
+            await self._continue_lesson(self._lesson)
         self._report_violations()
 
     async def run_command(self, command: str) -> None:
@@ -114,12 +119,33 @@ class Terminal:
             self.write(f"[exit {status}]\n")
         # At a keyboard, the user has already seen and corrected the typo.
         self._has_unknown_command |= status == NOT_FOUND and not self.is_interactive
-        self._report_violations()
         if self._lesson is not None:
-            done = self._lesson.done
-            self._lesson.update()
-            if text := format_progress(self._lesson, since=done):
-                self.notify(text)
+            await self._continue_lesson(self._lesson)
+        self._report_violations()
+
+    def interrupt(self) -> None:
+        """Stop the running command, or the wait of a lesson, as Ctrl-C does."""
+        self.prompt.interrupt()
+        if self._lesson is not None:
+            self._playground.pause(reason=None)
+
+    async def _continue_lesson(self, lesson: LessonProgress) -> None:
+        """Print the lesson's progress, and play the steps that wait as fast as possible."""
+        self._report_progress(lesson)
+        while lesson.is_waiting:
+            self._playground.session.set_speed(MAX_SPEED_FACTOR)
+            while self._playground.session.speed != MANUAL:
+                await asyncio.sleep(TURN_SECONDS / 10)
+            if lesson.done == self._shown_steps:
+                if lesson.is_overdue:
+                    self.notify(format_overdue_step(lesson))
+                return
+            self._report_progress(lesson)
+
+    def _report_progress(self, lesson: LessonProgress) -> None:
+        if text := format_progress(lesson, since=self._shown_steps):
+            self.notify(text)
+        self._shown_steps = lesson.done
 
     def report_unfinished_lesson(self) -> None:
         """Name the step at which the lesson has stopped, unless the lesson is complete."""
@@ -204,7 +230,7 @@ def _run_interruptibly(portal: BlockingPortal, terminal: Terminal, command: str)
             return running.result()
         except KeyboardInterrupt:
             terminal.write("\n")
-            portal.call(terminal.prompt.interrupt)
+            portal.call(terminal.interrupt)
 
 
 def _complete_word(text: str, playground: Playground, directory: str) -> list[str]:

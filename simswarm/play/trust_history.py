@@ -7,11 +7,11 @@ a key, a token or the value of a secret.
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-from simswarm.play.raft_history import HISTORY_LIMIT
+from simswarm.play.raft_history import HISTORY_LIMIT, list_newer
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.effects import Effect, Input, Observe, Write, Written
 from simswarm.swarm.base.time import SECOND, Instant
@@ -86,8 +86,10 @@ class TrustHistory:
     """An observer of what the nodes of a world hold."""
 
     def __init__(self) -> None:
-        self.last_event: tuple[str, Holdings] | None = None
-        """The node whose holdings have changed last, with its new holdings."""
+        self._changes: deque[tuple[Instant, tuple[str, Holdings, Holdings]]] = deque(
+            maxlen=HISTORY_LIMIT
+        )
+        """The nodes whose holdings have changed, with the old and the new holdings."""
         self._holdings: dict[str, deque[tuple[Instant, Holdings]]] = defaultdict(
             lambda: deque(maxlen=HISTORY_LIMIT)
         )
@@ -109,6 +111,18 @@ class TrustHistory:
             if (holdings := next((held for t, held in reversed(history) if t <= until), None))
         }
         return TrustMoment(nodes, (self._world.wall_clock_epoch + at) // SECOND)
+
+    def describe_events(self, after: Instant) -> list[str]:
+        """Describe what the nodes have gained or lost after a session time."""
+        events = []
+        for name, old, new in list_newer(self._changes, after + self._world.origin):
+            before = list(_name_holdings(old))
+            now = list(_name_holdings(new))
+            events += [f"{name} now has {item}" for item in now if item not in before]
+            events += [f"{name} no longer has {item}" for item in before if item not in now]
+            if old.certificate and new.certificate and old.certificate != new.certificate:
+                events.append(f"{name} has renewed its certificate")
+        return events
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         self._record_holdings(host)
@@ -134,7 +148,7 @@ class TrustHistory:
         previous = history[-1][1] if history else Holdings()
         holdings = self._read_holdings(host, previous)
         if holdings != previous:
-            self.last_event = host.name, holdings
+            self._changes.append((self._world.env.now, (host.name, previous, holdings)))
         if holdings != previous or not history:
             history.append((self._world.env.now, holdings))
 
@@ -182,6 +196,18 @@ class TrustHistory:
             key_id(root.certificate)[:_ID_BYTES].hex() for root in roots if root and root.key
         ]
         return EncryptedLog(tuple(ca_keys), tuple(secrets), tuple(removed), has_autolock)
+
+
+def _name_holdings(holdings: Holdings) -> Iterator[str]:
+    if holdings.certificate is not None:
+        yield f"a {holdings.certificate.role} certificate"
+    if (log := holdings.log) is not None:
+        yield f"{'an' if holdings.access == 'open' else 'a'} {holdings.access} log"
+        yield from (f"the key of CA {key}" for key in log.ca_keys)
+        yield from (f"{name} in the encrypted log" for name in log.secrets)
+        if log.has_autolock:
+            yield "autolock"
+    yield from (f"{secret.name} in memory" for secret in holdings.memory)
 
 
 def _read_certificate(credentials: Credentials) -> Certificate:

@@ -148,6 +148,11 @@ class Session:
         self._wakeup = asyncio.Event()
         self.has_new_request = False
         """A flag that the server sets on each request, so that a lagging simulation yields."""
+        self.on_instant: Callable[[], None] | None = None
+        """A callback for each result of `find_next_instant` that the clock reaches.
+
+        If it pauses the clock, the clock stops at that very instant, whatever the speed was.
+        """
 
     def close(self) -> None:
         """Delete the temporary file of the recording."""
@@ -179,6 +184,15 @@ class Session:
         """Advance simulated time by 1 ns, so that the next change gets an up-to-date timestamp."""
         self._resume_clock()
         self._advance_simulation(self.now + 1)
+
+    def find_next_instant(self) -> Instant:
+        """Return the next time at which something is due, or the next full second if it is earlier.
+
+        These times don't depend on real time or on the speed. The full seconds serve conditions
+        on `time`.
+        """
+        next_second = (self.now // SECOND + 1) * SECOND
+        return int(min(self.world.env.next_due() - self.world.origin, next_second))
 
     @property
     def _is_request_driven(self) -> bool:
@@ -212,11 +226,15 @@ class Session:
             self._fast_forward_until,
             self._spent_until if self._is_request_driven else 0,
         )
+        speed = self.speed
         must_pause = False
         while self.now < end or (self._is_request_driven and self._calls):
             if must_pause:
                 return True
             limits = [max(self.world.env.next_due() - self.world.origin, self.now + MILLISECOND)]
+            instant = None if self.on_instant is None else self.find_next_instant()
+            if instant is not None:
+                limits.append(instant)
             if self._sleepers:
                 limits.append(self._sleepers[0][0])
             if end > self.now:
@@ -225,10 +243,12 @@ class Session:
             self._advance_simulation(int(min(limits)))
             if self.waiting:
                 self._fire_triggered_events()
+            if self.on_instant is not None and self.now == instant:
+                self.on_instant()
             # A sleeping coroutine must resume at its wake-up time, not at the end of an `advance`.
             is_skipping = self.speed == MANUAL or self.now < self._fast_forward_until
             has_woken = is_skipping and len(self._sleepers) < sleepers
-            must_pause = has_woken or time.monotonic() - start > TURN_SECONDS
+            must_pause = has_woken or self.speed != speed or time.monotonic() - start > TURN_SECONDS
         return False
 
     def _compute_target_simulated_time(self, real: float) -> Instant:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from simswarm.play.lessons import Lesson, LessonProgress, start_lesson
+from simswarm.play.lessons import Lesson, LessonProgress, Step, start_lesson
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.prompt import Prompt
 from simswarm.play.terminal import Terminal
 from simswarm.serve.app import BUG_PREFIX
-from simswarm.swarm.base.time import SECOND
+from simswarm.serve.session import MANUAL, MAX_SPEED_FACTOR
 
 
 class Student:
@@ -23,16 +24,23 @@ class Student:
     async def type(self, node: str, line: str) -> str:
         """Run a command line on a node, and return its output."""
         await self._prompts[node].execute(line)
-        self.progress.update()
         output = self.playground.history[-1].output
         assert BUG_PREFIX not in output, output
         return output
 
-    async def wait(self, seconds: int) -> None:
-        """Let time pass, and check the progress regularly, as the page does."""
-        for _ in range(seconds):
-            await self.playground.wait(SECOND)
-            self.progress.update()
+    async def play(self, speed: float = MAX_SPEED_FACTOR) -> None:
+        """Start the clock, and wait until the lesson has stopped it."""
+        self.playground.session.set_speed(speed)
+        while self.playground.session.speed != MANUAL:
+            await asyncio.sleep(0.001)
+
+    async def do(self, step: Step) -> str:
+        """Run a step's command and return its output, or play the step unless it is done."""
+        if step.node is not None and step.command is not None:
+            return await self.type(step.node, step.command)
+        if self.progress.current_step is step:
+            await self.play()
+        return ""
 
 
 @asynccontextmanager

@@ -72,6 +72,11 @@ def test_an_unknown_lesson_is_an_error(name: str, message: str) -> None:
         ("web.running", "my-web.running", (11, 25), "services['my-web']"),
         ("nodes.node2", "nodes.node3", (11, 50), "there is no node 'node3'"),
         ("running > 0", "running", (11, 16), "not a boolean expression"),
+        ("    node: node1\n", "", (6, 5), "needs 'node' and 'command', or 'wait_until'"),
+        ("node: node1", "wait_until: then", (7, 5), "give the command a step of its own"),
+        ("ran: node ls", "event: vote", (9, 5), "'event' requires 'wait_until'"),
+        ("nodes: [node1, node2]", "demo: blue-gren", (3, 1), "did you mean 'blue-green'?"),
+        ("files:", "demo: blue-green\nfiles:", (3, 1), "a demo has its own machines"),
         ("conclusion: Because.\n", "", (1, 1), "'conclusion' is missing"),
         (VALID, "- a list", (1, 1), "a lesson is a YAML mapping"),
     ],
@@ -91,5 +96,5 @@ def test_a_mistake_is_reported_with_its_line_and_column(
 def test_a_step_without_a_requirement_is_an_error(tmp_path: Path) -> None:
     path = tmp_path / "lesson.yaml"
     path.write_text(VALID.partition("done_when:")[0] + "done_when: {}\nconclusion: Because.")
-    with pytest.raises(ScenarioErrors, match="add 'cluster', 'ran' or both"):
+    with pytest.raises(ScenarioErrors, match="add 'cluster', 'ran' or 'event'"):
         load_lesson(str(path))

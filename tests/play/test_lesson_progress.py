@@ -129,7 +129,7 @@ def test_a_pattern_with_nested_repetition_is_matched_in_linear_time() -> None:
     assert count_done_steps(lesson, f"echo {'a' * 5000}b") == [0]
 
 
-def test_a_lesson_replaces_the_machines_and_keeps_the_seed_and_the_speed() -> None:
+def test_a_lesson_replaces_the_machines_and_keeps_the_seed_and_pauses_the_clock() -> None:
     files = {"course/a.txt": "text"}
     lesson = build_lesson({"ran": "x"}, nodes=["node1", "db"], files=files, setup=["sleep 600"])
 
@@ -138,8 +138,8 @@ def test_a_lesson_replaces_the_machines_and_keeps_the_seed_and_the_speed() -> No
             await start_lesson(playground, lesson)
             assert playground.nodes == ("node1", "db")
             assert playground.files.read(f"{HOME}/course/a.txt") == b"text"
-            assert (playground.session.runner.scenario.seed, playground.session.speed) == (7, 1)
-            assert 10 * MINUTE <= playground.session.now < 10 * MINUTE + 5 * SECOND
+            assert (playground.session.runner.scenario.seed, playground.session.speed) == (7, 0)
+            assert playground.session.now == 10 * MINUTE
 
     asyncio.run(run())
 

@@ -18,34 +18,31 @@ LESSONS = load_shipped_lessons()
 each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=[lesson.name for lesson in LESSONS])
 
 
-async def complete(lesson: Lesson, *, seed: int = 1, hesitation_seconds: int = 0) -> str:
-    """Check that each step is done by its command and no earlier, and return the saved session."""
+async def complete(lesson: Lesson, *, seed: int = 1) -> str:
+    """Check that each command completes its step and nothing earlier does; return the session."""
     async with take_lesson(lesson, seed) as student:
         for index, step in enumerate(lesson.steps):
-            await student.wait(hesitation_seconds)
-            await student.type(step.node, "docker version")
-            await student.type(step.node, f"false && {{ {step.command}; }}")
-            assert student.progress.done == index, f"done too early: {step.command}"
-            output = await student.type(step.node, step.command)
-            assert student.progress.done == index + 1, f"{step.command}\n{output}"
-        assert student.progress.current_step is None
+            if step.node is not None:
+                await student.type(step.node, "docker version")
+                await student.type(step.node, f"false && {{ {step.command}; }}")
+                assert student.progress.done == index, f"done too early: {step.command}"
+            output = await student.do(step)
+            assert student.progress.done > index, f"{step.text}\n{output}"
         return student.playground.session.recording()
 
 
-@each_lesson
 @pytest.mark.slow
-def test_each_step_is_done_by_its_command_and_not_by_a_wrong_or_failed_one(lesson: Lesson) -> None:
-    asyncio.run(complete(lesson))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("seed", "seconds"), [(1, 60), (2, 7), (3, 1)])
+@pytest.mark.parametrize("seed", [1, 2, 3])
 @each_lesson
-def test_waiting_neither_completes_a_step_nor_prevents_it(
-    lesson: Lesson, seed: int, seconds: int
-) -> None:
-    recording = asyncio.run(complete(lesson, seed=seed, hesitation_seconds=seconds))
+def test_each_step_is_done_in_its_turn_and_the_session_replays(lesson: Lesson, seed: int) -> None:
+    recording = asyncio.run(complete(lesson, seed=seed))
     assert f"{simswarm.run(recording).digest}" in recording
+
+
+@each_lesson
+def test_no_step_sleeps_or_sets_the_speed(lesson: Lesson) -> None:
+    commands = [*lesson.setup, *(step.command or "" for step in lesson.steps)]
+    assert [command for command in commands if re.search(r"\bsleep\b|sim speed", command)] == []
 
 
 @pytest.mark.slow
@@ -55,24 +52,61 @@ def test_the_entry_of_the_minority_leader_is_appended_never_committed_and_overwr
     async def take() -> None:
         async with take_lesson(lesson) as student:
 
-            async def do_step(number: int) -> list[Log]:
-                step = lesson.steps[number - 1]
-                await student.wait(20)
-                await student.type(step.node, step.command)
+            async def do_steps_through(command: str, more: int = 0) -> list[Log]:
+                end = [step.command for step in lesson.steps].index(command) + 1 + more
+                for step in lesson.steps[student.progress.done : end]:
+                    await student.do(step)
                 hosts = student.playground.session.world.hosts.values()
                 return [host.node.manager.replica.consensus.raw.raft.log for host in hosts]
 
-            await do_step(1)
-            minority, *_ = await do_step(2)
+            minority, *_ = await do_steps_through("docker service scale web=5")
             index = minority.committed + 1
             lost = minority.entry(index)
-            minority, *majority = await do_step(3)
+            minority, *majority = await do_steps_through("docker service ls")
             assert minority.entry(index) == lost
             assert minority.committed < index
             assert all(log.entry(index).term > lost.term for log in majority)
-            for log in await do_step(4):
+            for log in await do_steps_through("sim heal", more=1):
                 assert log.committed >= index
                 assert log.entry(index).term > lost.term
+
+    asyncio.run(take())
+
+
+@pytest.mark.slow
+def test_the_failover_lesson_stops_at_the_request_the_vote_and_the_majority() -> None:
+    lesson = load_lesson("failover")
+    first = [step.command for step in lesson.steps].index("sim crash node1") + 1
+
+    async def take() -> list[list[tuple[str, bool]]]:
+        states = []
+        async with take_lesson(lesson) as student:
+            for step in lesson.steps[: first + 3]:
+                await student.do(step)
+                hosts = student.playground.session.world.hosts
+                members = [hosts[name].consensus.raw.raft for name in ("node2", "node3")]
+                states.append(sorted((m.role.name, m.term == 2 and m.vote > 0) for m in members))
+        return states[first:]
+
+    assert asyncio.run(take()) == [
+        [("CANDIDATE", True), ("FOLLOWER", False)],
+        [("CANDIDATE", True), ("FOLLOWER", True)],
+        [("FOLLOWER", True), ("LEADER", True)],
+    ]
+
+
+@pytest.mark.slow
+def test_the_blue_green_lesson_switches_twice_and_loses_no_request() -> None:
+    lesson = load_lesson("blue-green")
+
+    async def take() -> None:
+        async with take_lesson(lesson) as student:
+            outputs = [await student.do(step) for step in lesson.steps]
+            responders = re.findall(r"Hello from (\w+)", "".join(outputs))
+            assert responders == ["blue", "green", "blue", "green", "blue"]
+            (flow,) = student.playground.session.runner.simulation.traffic.flows
+            assert not flow.errors
+            assert min(flow.answered_by["blue"], flow.answered_by["green"]) > 100
 
     asyncio.run(take())
 
@@ -81,7 +115,7 @@ def test_the_example_of_the_documentation_can_be_completed(tmp_path: Path) -> No
     (example,) = re.findall(r"```yaml\n(.*?)```", (DOCS / "lessons.md").read_text(), re.DOTALL)
     path = tmp_path / "drain.yaml"
     path.write_text(example)
-    asyncio.run(complete(load_lesson(str(path)), hesitation_seconds=10))
+    asyncio.run(complete(load_lesson(str(path))))
 
 
 def test_the_teaching_page_names_every_lesson_in_order() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from dataclasses import replace
 
@@ -75,14 +76,13 @@ def test_a_removed_secret_leaves_the_memory_and_reaches_a_later_manager_in_the_l
         assert read(node, 40).log.removed_secrets == ("password",)
 
 
-def test_the_last_event_changes_only_with_a_nodes_holdings():
+def test_only_a_change_of_a_nodes_holdings_is_an_event():
     history = TrustHistory()
     events = "  - {at: 11s, docker: service create -d nginx}\n  - {at: 20s, crash: w1}\n"
     scenario = load_scenario(SCENARIO + events)
     with closing(Session(scenario, MANUAL, history.attach)) as session:
-        session.runner.advance(10 * SECOND)
-        earlier = history.last_event
         session.runner.advance(19 * SECOND)
-        assert history.last_event is earlier
+        assert history.describe_events(after=10 * SECOND) == []
         session.runner.advance(21 * SECOND)
-    assert history.last_event == ("w1", history.read(21 * SECOND).nodes["w1"])
+    (event,) = history.describe_events(after=10 * SECOND)
+    assert re.fullmatch(r"w1 no longer has \S+ in memory", event)

@@ -15,10 +15,10 @@ from pydantic import ValidationError
 from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
 from simswarm.play.lessons.model import Lesson
-from simswarm.play.playground import load_start_scenario
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import Names, find_condition_errors
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.translate import Translator
 from simswarm.swarm.base.errors import ScenarioError
@@ -67,27 +67,36 @@ def _load_file(path: Path) -> Lesson:
     except ValidationError as error:
         problems = Translator(document, (), Lesson, data).problems(error)
         raise ScenarioErrors(sort_problems(problems)) from None
-    problems = [*_find_unknown_nodes(lesson, document), *_find_condition_errors(lesson, document)]
+    scenario = lesson.load_scenario(seed=1)
+    nodes = tuple(machine.name for machine in scenario.cluster.machines)
+    problems = [
+        *_find_unknown_nodes(lesson, nodes, document),
+        *_find_condition_errors(lesson, scenario, nodes, document),
+    ]
     if problems:
         raise ScenarioErrors(sort_problems(problems))
     return lesson
 
 
-def _find_unknown_nodes(lesson: Lesson, document: Document) -> Iterator[Problem]:
+def _find_unknown_nodes(
+    lesson: Lesson, nodes: Sequence[str], document: Document
+) -> Iterator[Problem]:
     for index, step in enumerate(lesson.steps):
         for keys, node in ((("node",), step.node), (("done_when", "node"), step.done_when.node)):
-            if node is not None and node not in lesson.nodes:
+            if node is not None and node not in nodes:
                 message = f"there is no node '{node}'"
-                hint = f"nodes: {', '.join(lesson.nodes)}"
+                hint = f"nodes: {', '.join(nodes)}"
                 yield document.problem("E132", message, ("steps", index, *keys), hint)
 
 
-def _find_condition_errors(lesson: Lesson, document: Document) -> Iterator[Problem]:
-    reading = Reading(load_start_scenario(nodes=lesson.nodes), document, document.data, stacks=())
+def _find_condition_errors(
+    lesson: Lesson, scenario: Scenario, nodes: tuple[str, ...], document: Document
+) -> Iterator[Problem]:
+    reading = Reading(scenario, document, document.data, stacks=())
     for index, step in enumerate(lesson.steps):
         if (condition := step.done_when.cluster) is not None:
             # The student creates the services, so every service name is valid.
-            names = Names(lesson.nodes, services=tuple(_list_service_names(condition)), zones=())
+            names = Names(nodes, services=tuple(_list_service_names(condition)), zones=())
             path = ("steps", index, "done_when", "cluster")
             yield from find_condition_errors(reading, names, condition, path)
 

@@ -2,16 +2,21 @@
 
 import re
 from collections.abc import Mapping
-from typing import Annotated, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field, field_validator, model_validator
 
-from simswarm.play.playground import DEFAULT_NODES, MAX_NODES
+from simswarm.files.problems import did_you_mean
+from simswarm.play.playground import DEFAULT_NODES, MAX_NODES, load_start_scenario
+from simswarm.play.stepping import Layer
 from simswarm.scenario.grammar.cel import ConditionField
 from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, describe_value, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Text
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.machines import MachineNames
+from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.serve.request import is_valid_pattern
+from simswarm.swarm.model.strategies import Strategy
 
 MAX_STEPS = 100
 MAX_PATTERN_LENGTH = 500
@@ -32,7 +37,6 @@ Pattern = Annotated[Text, AfterValidator(_require_valid_pattern)]
 Paragraph = Annotated[Text, AfterValidator(lambda text: " ".join(text.split()))]
 """Plain text on one line, in which backticks enclose code."""
 Command = Annotated[Text, AfterValidator(str.strip)]
-Layer = Literal["raft", "gossip", "requests", "trust"]
 
 
 class DoneWhen(FrozenModel):
@@ -40,6 +44,8 @@ class DoneWhen(FrozenModel):
 
     cluster: ConditionField | None = None
     """A condition on the cluster, as in a scenario."""
+    event: Pattern | None = None
+    """The description of an event that the step's layer draws, as the button *Step* shows it."""
     ran: Pattern | None = None
     """A command line that the student has run since the previous step was done."""
     output: Pattern | None = None
@@ -57,23 +63,38 @@ class DoneWhen(FrozenModel):
             if key in self.model_fields_set:
                 hint = "add a pattern for the command, such as ran: docker node ls"
                 raise invalid("E125", f"'{key}' requires 'ran'", hint, key=key)
-        if self.cluster is None:
-            raise invalid("E102", "a step needs a requirement", "add 'cluster', 'ran' or both")
+        if self.cluster is None and self.event is None:
+            raise invalid("E102", "a step needs a requirement", "add 'cluster', 'ran' or 'event'")
         return self
 
 
 class Step(FrozenModel):
-    """An instruction, a command to try, and the requirements that mark the step as done."""
+    """An instruction, a command to try or a wait, and the requirements that mark it as done."""
 
     text: Paragraph
-    node: Text
+    node: Text | None = None
     """The node at whose prompt the student should type the command."""
-    command: Command
+    command: Command | None = None
+    wait_until: Paragraph | None = None
+    """Instead of a command: `done_when` in words. The clock runs until `done_when` is met."""
     done_when: DoneWhen
     explanation: Paragraph | None = None
     """The text that is shown once the step is done."""
-    layer: Layer | None = None
-    """The layer that the page selects when the step begins. By default, the layer stays."""
+    layer: Layer = "tasks"
+    """The layer of the page that shows the step's subject."""
+
+    @model_validator(mode="after")
+    def _check_kind(self) -> Self:
+        if self.wait_until is None:
+            if self.node is None or self.command is None:
+                raise invalid("E102", "a step needs 'node' and 'command', or 'wait_until'")
+            if self.done_when.event is not None:
+                hint = "wait for the event in a step of its own"
+                raise invalid("E125", "'event' requires 'wait_until'", hint, key="done_when")
+        elif self.node or self.command or self.done_when.ran:
+            message = "a step with 'wait_until' has no 'node', 'command' or 'ran'"
+            raise invalid("E125", message, "give the command a step of its own", key="wait_until")
+        return self
 
 
 class Lesson(FrozenModel):
@@ -85,12 +106,34 @@ class Lesson(FrozenModel):
     question: Paragraph
     nodes: MachineNames = DEFAULT_NODES
     """The machines, which are in no swarm until `setup` or the student forms one."""
+    demo: Text | None = None
+    """Instead of `nodes`: the built-in scenario whose swarm, services and traffic to start with."""
     files: Mapping[str, AnyText] = Field(default_factory=dict)
     """The contents of in-memory files, by their paths relative to the home directory."""
     setup: ManyOrNone[Command] = ()
     """The commands that run on the first node before the first step."""
     steps: Many[Step]
     conclusion: Paragraph
+
+    def load_scenario(self, seed: int, strategy: Strategy | None = None) -> Scenario:
+        """Load the scenario on which `setup` runs. For `strategy`, see `load_start_scenario`."""
+        settings: dict[str, Any] = {"seed": seed}
+        if self.demo is None:
+            return load_start_scenario(None, self.nodes, settings, strategy)
+        settings |= {"events": [], "expect": [], "until": "0s"}
+        file = str(list_shipped_scenarios()[self.demo])
+        return load_start_scenario(file, settings=settings, strategy=strategy)
+
+    @model_validator(mode="after")
+    def _check_demo(self) -> Self:
+        if self.demo is None:
+            return self
+        if self.demo not in (demos := list_shipped_scenarios()):
+            hint = did_you_mean(self.demo, demos) or "`simswarm demo --list` prints the names"
+            raise invalid("E132", f"there is no demo {describe_value(self.demo)}", hint, key="demo")
+        if "nodes" in self.model_fields_set:
+            raise invalid("E125", "a demo has its own machines", "remove 'nodes'", key="nodes")
+        return self
 
     @field_validator("files")
     @classmethod

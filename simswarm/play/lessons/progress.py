@@ -1,30 +1,42 @@
-"""Start a lesson in a playground, and track which of its steps are done."""
+"""Start a lesson in a playground, track which of its steps are done, and pause the clock.
+
+Invariants:
+    I1. The clock is paused when a lesson starts, when a step is done, and after a rewind.
+    I2. Requirements are checked after a command and at the simulation's own instants, never in
+        real time. So a wait ends at the same instant at any speed, and in any front end.
+"""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from posixpath import join
 
 from simswarm.play.lessons.model import DoneWhen, Lesson, Step
-from simswarm.play.playground import FinishedCommand, Playground, load_start_scenario
+from simswarm.play.playground import FinishedCommand, Playground
 from simswarm.play.program import CommandError
 from simswarm.play.programs import ssh
 from simswarm.play.prompt import Prompt
 from simswarm.play.shell import HOME
+from simswarm.play.stepping import EventReader, Layer
 from simswarm.runner.state.variables import build_variables
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.serve.request import matches_pattern
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.printable import printable
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
 
 SETUP_LIMIT_SECONDS = 60
 """The real time after which the setup of a lesson fails."""
+WAIT_LIMIT: Duration = 2 * MINUTE
+"""The simulated time after which a step that waits in vain stops the clock."""
+WAIT_SPEEDS: Mapping[Layer, float] = {"tasks": 5, "raft": 3, "gossip": 1, "requests": 5, "trust": 5}
+"""The speeds at which one can follow each layer: tasks change within seconds, pings more often."""
 
 
 class LessonProgress:
-    """The steps of a lesson that are done. Steps are done in order."""
+    """The steps of a lesson that are done. Steps are done in order. Implements `ClockOwner`."""
 
     def __init__(self, playground: Playground, lesson: Lesson) -> None:
         """Start at the first step. Commands that have already finished don't count."""
@@ -41,6 +53,18 @@ class LessonProgress:
         """The number of the last command before the lesson's start or the latest rewind."""
         self._counted: set[int] = set()
         """The numbers of the commands that have completed a step."""
+        self._start_times: dict[int, Instant] = {}
+        """The session time at which each step has begun, by its index."""
+        self._events = EventReader(playground)
+        """The unread events. A wait also reads those of the command step just before it."""
+        self._begin_step()
+
+    def _begin_step(self) -> None:
+        now = self._playground.session.now
+        self._start_times[self.done] = now
+        self._deadline = now + WAIT_LIMIT
+        self.is_overdue = False
+        """True if the current step has waited for `WAIT_LIMIT` in vain."""
 
     @property
     def done(self) -> int:
@@ -51,6 +75,17 @@ class LessonProgress:
     def current_step(self) -> Step | None:
         """The first step that is not done, or None at the end of the lesson."""
         return self.lesson.steps[self.done] if self.done < len(self.lesson.steps) else None
+
+    @property
+    def is_waiting(self) -> bool:
+        """True if the current step waits instead of having a command."""
+        return self.current_step is not None and self.current_step.wait_until is not None
+
+    def format_rewind_command(self) -> str:
+        """Return the command that goes back to the start of the latest step with a command."""
+        steps = enumerate(self.lesson.steps[: self.done])
+        latest = max((index for index, step in steps if step.command is not None), default=0)
+        return f"sim rewind --to {format_duration(self._start_times[latest])}"
 
     @property
     def has_matching_command(self) -> bool:
@@ -72,18 +107,37 @@ class LessonProgress:
         variables = build_variables(session.runner.state)
         return condition.evaluate({**variables, "time": session.now / SECOND})
 
-    def update(self) -> None:
+    def on_command(self) -> None:
+        """Check the requirements after a command line has ended."""
+        self._update()
+
+    def on_instant(self) -> None:
+        """Check the requirements while time passes, and pause the clock at the limit of a wait."""
+        session = self._playground.session
+        # A command that drives the paused clock is checked by its result, not halfway.
+        if self.is_waiting or session.speed != MANUAL:
+            self._update()
+        if self.is_waiting and session.now >= self._deadline:
+            self.is_overdue = True
+            self._deadline = session.now + WAIT_LIMIT
+            self._playground.pause("the step has waited in vain")
+
+    def _update(self) -> None:
         """Mark the steps whose requirements are met as done, and undo those that were rewound."""
         if self._generation != self._playground.generation:
             self._undo_rewound_steps()
         while (step := self.current_step) is not None:
-            time = self._find_completion_time(step.done_when)
+            time = self._find_completion_time(step)
             if time is None:
                 return
             self._done_times.append(time)
             if self._matched is not None:
                 self._counted.add(self._matched.number)
             self._matched = None
+            self._playground.pause(step.wait_until and step.wait_until.replace("`", ""))
+            if step.command is None or not self.is_waiting:
+                self._events = EventReader(self._playground)
+            self._begin_step()
 
     def _undo_rewound_steps(self) -> None:
         resumed = self._playground.replaced_at
@@ -92,12 +146,19 @@ class LessonProgress:
         self._generation = self._playground.generation
         self._last_read = self._last_ignored = self._get_last_command_number()
         self._matched = None
+        self._events = EventReader(self._playground)
+        self._begin_step()
 
-    def _find_completion_time(self, required: DoneWhen) -> Instant | None:
+    def _find_completion_time(self, step: Step) -> Instant | None:
         """Return the session time of a step whose requirements are met, or None.
 
         The commands up to the step's own are consumed, so that they don't count for the next step.
         """
+        required = step.done_when
+        if required.event is not None:
+            events = self._events.read(step.layer)
+            if not any(matches_pattern(event, required.event) for event in events):
+                return None
         if required.ran is not None:
             self._matched = self._matched or self._read_until_match(required.ran, required)
             if self._matched is None:
@@ -107,7 +168,7 @@ class LessonProgress:
         session = self._playground.session
         if self._matched is None:
             self._last_read = self._get_last_command_number()
-            return session.now
+            return session.now - 1  # A rewind to this very instant keeps the step.
         finished = self._matched.finished if required.cluster is None else session.now
         # A rewind to the very end of a command keeps its step, unless the command took no time.
         return max(self._matched.started, finished - 1)
@@ -158,7 +219,7 @@ def _find_nodes(command: FinishedCommand, pattern: str) -> set[str]:
 async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress:
     """Restart a playground with a lesson's machines and files, and run the lesson's setup.
 
-    The playground keeps its seed and its speed. The setup runs as fast as possible.
+    The playground keeps its seed. The setup runs as fast as possible, and leaves the clock paused.
 
     Raises:
         ScenarioError: A file can't be written, or a setup command fails.
@@ -167,23 +228,24 @@ async def start_lesson(playground: Playground, lesson: Lesson) -> LessonProgress
     # Like the seed, `--strategy` outlasts a session. A scenario's own settings don't.
     strategy = playground.session.runner.scenario.cluster.strategy
     kept = strategy if strategy.is_custom else None
-    await playground.restart(load_start_scenario(None, lesson.nodes, {"seed": seed}, kept))
+    playground.set_clock_owner(None)
+    playground.pause(reason=None)
+    await playground.restart(lesson.load_scenario(seed, kept))
     for name, content in lesson.files.items():
         try:
             playground.files.write(join(HOME, name), content.encode(errors="replace"))
         except OSError as error:
             raise _build_setup_error(lesson, f"can't write {name}: {error.strerror}") from None
-    speed = playground.session.speed
-    playground.session.set_speed(MANUAL)
     try:
         async with asyncio.timeout(SETUP_LIMIT_SECONDS):
             await _run_setup(playground, lesson)
     except TimeoutError:
         raise _build_setup_error(lesson, f"it took more than {SETUP_LIMIT_SECONDS} s") from None
-    finally:
-        playground.session.set_speed(speed)
     playground.earliest_rewind = playground.session.now
-    return LessonProgress(playground, lesson)
+    progress = LessonProgress(playground, lesson)
+    playground.set_clock_owner(progress)
+    progress.on_command()  # The setup may already meet the first step's requirements.
+    return progress
 
 
 async def _run_setup(playground: Playground, lesson: Lesson) -> None:

@@ -6,10 +6,15 @@ import textwrap
 from collections.abc import Sequence
 
 from simswarm.play.lessons.model import Lesson
-from simswarm.play.lessons.progress import LessonProgress
+from simswarm.play.lessons.progress import WAIT_LIMIT, LessonProgress
 from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.time import SECOND
 
 WIDTH = 80
+OVERDUE_NOTICE = (
+    f"That didn't happen within {WAIT_LIMIT // SECOND} s, probably because the swarm has taken "
+    "another course. Rewind to repeat the lesson's last command, or start the lesson again."
+)
 
 
 def format_progress(progress: LessonProgress, since: int | None = None) -> str:
@@ -32,9 +37,17 @@ def format_progress(progress: LessonProgress, since: int | None = None) -> str:
     if (step := progress.current_step) is None:
         paragraphs.append(_wrap(f"The lesson is complete. {lesson.conclusion}"))
     else:
-        heading = f"Step {progress.done + 1} of {len(lesson.steps)}, on {step.node}"
-        paragraphs += [_wrap(f"{heading}: {step.text}"), textwrap.indent(step.command, "    ")]
+        place = "" if step.node is None else f", on {step.node}"
+        heading = f"Step {progress.done + 1} of {len(lesson.steps)}{place}"
+        action = step.command or f"(The clock runs until {step.wait_until}.)"
+        paragraphs += [_wrap(f"{heading}: {step.text}"), textwrap.indent(action, "    ")]
     return printable("\n\n".join(paragraphs)) + "\n"
+
+
+def format_overdue_step(progress: LessonProgress) -> str:
+    """Explain that the current step has waited in vain, and offer a rewind."""
+    command = progress.format_rewind_command()
+    return f"{_wrap(OVERDUE_NOTICE)}\n\n    {command}\n"
 
 
 def format_unfinished_step(progress: LessonProgress) -> str | None:
@@ -52,8 +65,10 @@ def format_unfinished_step(progress: LessonProgress) -> str | None:
         if progress.has_early_command(required):
             lines.append(
                 f"A matching command ran before step {progress.done} was done, so it doesn't "
-                "count. Wait for that step first; in a script, use `sleep`."
+                "count. Complete that step first."
             )
+    if required.event is not None:
+        lines.append(f"Unmet requirement: event: {required.event}")
     if required.cluster is not None and not progress.evaluate(required.cluster):
         lines.append(f"Unmet requirement: cluster: {required.cluster.source}")
     return printable("\n".join(lines))

@@ -10,7 +10,7 @@ from simswarm.files.problems import did_you_mean
 from simswarm.files.yamltext import Document, is_too_large
 from simswarm.play.limits import check_limits
 from simswarm.play.program import CommandError, Invocation
-from simswarm.play.raft_history import MemberState, Message, RaftHistory
+from simswarm.play.stepping import step_to_next_event
 from simswarm.report.task_path import explain_task_path
 from simswarm.serve.endpoints.simulation_control import (
     CONVERGENCE_TIMEOUT,
@@ -19,9 +19,8 @@ from simswarm.serve.endpoints.simulation_control import (
     list_violations,
     parse_event,
 )
-from simswarm.serve.session import MANUAL, MAX, parse_speed
+from simswarm.serve.session import MAX, parse_speed
 from simswarm.swarm.base.time import SECOND, Duration, Instant, parse_duration
-from simswarm.swarm.base.trace import TraceRecord
 
 USAGES = {
     "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
@@ -40,8 +39,6 @@ USAGES = {
     "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
 }
 """The arguments and the summary of each subcommand."""
-_STEP_LIMIT: Duration = 30 * SECOND
-"""The longest step; it is longer than an election timeout."""
 _FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")
 
 
@@ -71,7 +68,8 @@ async def sim(invocation: Invocation) -> int:
         case ["speed", factor]:
             _set_speed(invocation, factor)
         case ["step"]:
-            await _step(invocation)
+            await step_to_next_event(invocation.playground, layer=None)
+            await invocation.print(invocation.playground.describe_pause() or "")
         case ["rewind", "--to", moment]:
             await _rewind(invocation, _parse_time(moment))
         case ["rewind", span]:
@@ -142,48 +140,6 @@ def _set_speed(invocation: Invocation, text: str) -> None:
     # In a script, time passes only inside commands, so that its output is reproducible.
     if invocation.front_end.is_interactive:
         invocation.playground.session.set_speed(speed)
-
-
-async def _step(invocation: Invocation) -> None:
-    """Pause the clock, and run until something other than a heartbeat happens."""
-    session = invocation.playground.session
-    raft = invocation.playground.layers.raft
-    session.set_speed(MANUAL)
-    world = session.world
-    earlier = raft.last_event
-    end = session.now + _STEP_LIMIT
-    while session.now < end:
-        first_record = len(world.trace)
-        due = int(min(world.env.next_due() - world.origin, end))
-        await session.advance(max(due - session.now, 1))
-        events = [_describe_raft_event(raft)] if raft.last_event is not earlier else []
-        events += filter(None, map(_describe_step_record, world.trace[first_record:]))
-        if events:
-            await invocation.print(f"paused at {session.now / SECOND:.4f} s: {events[0]}")
-            return
-    await invocation.print(f"nothing but heartbeats until {_format_time(session.now)}")
-
-
-def _describe_raft_event(raft: RaftHistory) -> str:
-    match raft.last_event:
-        case Message(source=source, target=target, label=label, fate=fate):
-            return f"{source} to {target}: {label} ({fate})"
-        case name, MemberState(term=term, vote=vote, commit=commit):
-            voted = f"voted for {vote}" if vote else "no vote"
-            return f"{name}: term {term}, {voted}, commit index {commit}"
-    return "a manager leaves the Raft group"
-
-
-def _describe_step_record(record: TraceRecord) -> str | None:
-    """Describe a trace record that ends a step, or return None for any other."""
-    match record.kind:
-        case "event":
-            return str(record.get("text"))
-        case "engine.container":
-            return f"container of {record.get('service')} on {record.node}: {record.get('action')}"
-        case "gossip.member":
-            return f"gossip: {record.node} sees {record.get('subject')} as {record.get('to')}"
-    return None
 
 
 def _parse_time(text: str) -> Duration:

@@ -14,6 +14,7 @@ from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.shell import HOME
+from simswarm.play.stepping import step_to_next_event
 from simswarm.play.web.access import Access
 from simswarm.play.web.messages import (
     ConsoleRequest,
@@ -21,6 +22,8 @@ from simswarm.play.web.messages import (
     FileRequest,
     LessonRequest,
     PollRequest,
+    SpeedRequest,
+    StepRequest,
 )
 from simswarm.play.web.workspace import Workspace
 from simswarm.report.viewer import HostPage, build_host_page
@@ -98,6 +101,11 @@ class PageApp:
                 return self._read_file(decode(body, type=FileRequest))
             case ["api", "files", "write"]:
                 return self._write_file(decode(body, type=FileRequest))
+            case ["api", "clock", "speed"]:
+                self._workspace.playground.session.set_speed(decode(body, type=SpeedRequest).speed)
+            case ["api", "clock", "step"]:
+                layer = decode(body, type=StepRequest).layer
+                await step_to_next_event(self._workspace.playground, layer)
             case ["api", "lesson"]:
                 await self._choose_lesson(decode(body, type=LessonRequest))
             case _:

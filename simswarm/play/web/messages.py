@@ -9,7 +9,9 @@ from msgspec import Meta, Raw, Struct
 from simswarm.play.election_timers import ElectionTimer
 from simswarm.play.gossip_history import Probe
 from simswarm.play.raft_history import RaftMoment
+from simswarm.play.stepping import Layer
 from simswarm.play.trust_history import TrustMoment
+from simswarm.serve.session import MAX_SPEED_FACTOR
 from simswarm.swarm.base.values import Labels
 
 MAX_INPUT_LENGTH = 100_000
@@ -49,6 +51,18 @@ class LessonRequest(Struct, frozen=True):
     """A request to start the lesson at a position in the catalogue, or to leave the lesson."""
 
     position: Annotated[int, Meta(ge=0)] | None
+
+
+class SpeedRequest(Struct, frozen=True):
+    """A request to set the speed of the clock; 0 pauses it."""
+
+    speed: Annotated[float, Meta(ge=0, le=MAX_SPEED_FACTOR)]
+
+
+class StepRequest(Struct, frozen=True):
+    """A request to run the clock to the next event that a layer draws."""
+
+    layer: Layer
 
 
 class Entry(Struct, frozen=True, omit_defaults=True):
@@ -98,10 +112,20 @@ class StepState(Struct, frozen=True):
     """A step of the current lesson. The explanation is withheld until the step is done."""
 
     text: str
-    node: str
-    command: str
+    node: str | None
+    command: str | None
+    wait_until: str | None
+    speed: float
+    """The speed at which a step that waits is played."""
     explanation: str | None
-    layer: str | None
+    layer: Layer
+
+
+class RewindOffer(Struct, frozen=True):
+    """The notice that a step has waited in vain, and the command that rewinds the session."""
+
+    text: str
+    command: str
 
 
 class LessonSummary(Struct, frozen=True):
@@ -118,6 +142,7 @@ class LessonState(Struct, frozen=True):
     steps: list[StepState]
     done: int
     conclusion: str
+    offer: RewindOffer | None
 
 
 class NodeDetails(Struct, frozen=True):
@@ -144,6 +169,8 @@ class Update(Struct, frozen=True):
     """The number of the newest entry or effect."""
     now: int
     speed: float
+    pause: str | None
+    """The event at which a step of the clock or of a lesson has just stopped, with its time."""
     generation: int
     """The number of rewinds and restarts so far."""
     replayed: float | None

@@ -9,11 +9,18 @@ from msgspec import Raw
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.election_timers import read_election_timers
-from simswarm.play.lessons import Lesson, LessonProgress, start_lesson
+from simswarm.play.lessons import OVERDUE_NOTICE, WAIT_SPEEDS, Lesson, LessonProgress, start_lesson
 from simswarm.play.playground import Playground
 from simswarm.play.web.console import Console
 from simswarm.play.web.details import read_node_details, read_service_details
-from simswarm.play.web.messages import LessonState, LessonSummary, PollRequest, StepState, Update
+from simswarm.play.web.messages import (
+    LessonState,
+    LessonSummary,
+    PollRequest,
+    RewindOffer,
+    StepState,
+    Update,
+)
 from simswarm.play.web.run_feed import RunFeed
 from simswarm.play.web.transcript import Outbox
 from simswarm.report.viewer.tracks import natural_sort_key, to_milliseconds
@@ -58,16 +65,17 @@ class Workspace:
         }
 
     async def start_lesson(self, lesson: Lesson) -> None:
-        """Restart the session for a lesson, with new prompts and the clock at real time."""
+        """Restart the session for a lesson, with new prompts and a paused clock."""
         async with self._starting_lesson:
             self.leave_lesson()
             self._discard_consoles()  # Their commands would interfere with the lesson's setup.
             self._progress = await start_lesson(self.playground, lesson)
-            self.playground.session.set_speed(1)
 
     def leave_lesson(self) -> None:
-        """Stop following the lesson. The session continues."""
+        """Stop following the lesson. The session continues in real time."""
         self._progress = None
+        self.playground.set_clock_owner(None)
+        self.playground.session.set_speed(1)
 
     def _discard_consoles(self) -> None:
         for console in self._consoles.values():
@@ -89,6 +97,7 @@ class Workspace:
             cursor=self._outbox.cursor,
             now=to_milliseconds(session.now),
             speed=session.speed,
+            pause=playground.describe_pause(),
             generation=playground.generation,
             replayed=playground.replay_progress,
             violations=list_violations(session)[:_SHOWN_VIOLATIONS],
@@ -109,17 +118,21 @@ class Workspace:
     def _read_lesson(self) -> LessonState | None:
         if self._progress is None:
             return None
-        self._progress.update()
         lesson = self._progress.lesson
         done = self._progress.done
         steps = [
             StepState(
-                step.text,
-                step.node,
-                step.command,
-                step.explanation if n < done else None,
-                step.layer,
+                text=step.text,
+                node=step.node,
+                command=step.command,
+                wait_until=step.wait_until,
+                speed=WAIT_SPEEDS[step.layer],
+                explanation=step.explanation if n < done else None,
+                layer=step.layer,
             )
             for n, step in enumerate(lesson.steps)
         ]
-        return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion)
+        offer = None
+        if self._progress.is_overdue:
+            offer = RewindOffer(OVERDUE_NOTICE, self._progress.format_rewind_command())
+        return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion, offer)

@@ -47,6 +47,8 @@ class Requests:
         self._logs: defaultdict[str, defaultdict[str | None, RequestLog]] = defaultdict(
             lambda: defaultdict(RequestLog)
         )
+        self.last_services: dict[str, str] = {}
+        """By flow: the service that sent the last response, behind the proxy if there is one."""
 
     def begin(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
         """Record that a request is sent. Call `add` when it completes."""

@@ -217,6 +217,7 @@ _FLOW: dict[str, Compute] = {
     "broken_connections": lambda view, flow: view.requests.log(flow).broken(WHOLE_RUN),
     "errors": _get_request_errors,
     "last_error": _get_last_request_error,
+    "last_service": lambda view, flow: view.requests.last_services.get(flow, ""),
 }
 
 

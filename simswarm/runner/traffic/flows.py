@@ -189,6 +189,11 @@ class TrafficRunner:
                 return f"the client of {state.name} isn't ready"
         return self.servers.unsettled_reason() if self._has_simulated_servers else ""
 
+    def find_upstream(self, proxy: str) -> str | None:
+        """Return the `to` of the first flow through a service, or None if it is no proxy."""
+        flows = (state.flow for state in self.flows if state.flow.through == proxy)
+        return next((serialize_target(flow.to) for flow in flows), None)
+
     def _is_deployed(self, flow: Flow) -> bool:
         """Return True if all services of a flow exist, and its client is external or has a node."""
         known = self._view.committed.services_by_name
@@ -372,7 +377,9 @@ class TrafficRunner:
         else:
             state.latencies[latency // 100_000] += 1
             last = outcome.calls[-1] if sent.request.upstream else outcome
-            state.answered_by[last.callee or sent.service] += 1
+            responder = last.callee or sent.service
+            state.answered_by[responder] += 1
+            self._view.requests.last_services[state.name] = responder
         state.outages.add(sent.number, sent.service, outcome)
         if sent.request.is_traced:
             self.traced = 0

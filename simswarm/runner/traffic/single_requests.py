@@ -1,7 +1,8 @@
 """Executes `request` events, which each send one request to a published port or a DNS name.
 
 The request takes the same route as those of `traffic` (`runner/traffic/flows.py`) or as a call
-between services, so it also advances the round robin of the node's load balancer.
+between services, so it also advances the round robin of the node's load balancer. A flow's proxy
+forwards a request to its published port as it forwards those of the flow.
 """
 
 from __future__ import annotations
@@ -32,6 +33,8 @@ class _OpenRequest:
     entropy: Entropy
     sent: Instant
     retry_delays: Iterator[Duration]
+    upstream: str | None = None
+    """The name or selector to which the request is forwarded, if it goes to a flow's proxy."""
 
 
 class SingleRequests:
@@ -112,6 +115,8 @@ class SingleRequests:
             # A balancer without health checks uses the entry node even if that node is down.
             client.balancer = Balancer(env, request.entropy, checks=None)
             addressed = self._build_request(request.entry, int(action.port))
+            request.upstream = self._traffic.find_upstream(addressed.service)
+            addressed = addressed._replace(upstream=request.upstream or "")
             client.send(addressed, lambda outcome: self._finish(request, outcome))
 
     def _is_entry_cut_off(self, source: str | None, entry: str) -> bool:
@@ -144,6 +149,10 @@ class SingleRequests:
 
     def _finish(self, request: _OpenRequest, outcome: RequestOutcome, caller: str = "") -> None:
         outcome = outcome._replace(latency=self._world.now - request.sent)
+        forwarding = {}
+        if request.upstream is not None and not outcome.error:
+            backend = outcome.calls[-1]
+            forwarding = {"backend": backend.task, "backend_node": backend.route.node}
         self._world.observe(
             request.entry,
             "traffic.response",
@@ -158,5 +167,6 @@ class SingleRequests:
             error=outcome.error or None,
             cause=outcome.root_cause_outcome.cause or None,
             duration=outcome.latency / SECOND,
+            **forwarding,
         )
         request.on_outcome(outcome)

@@ -69,6 +69,7 @@ FLOW: dict[str, Variable] = {
     "failed_requests": Variable(0, "requests that have failed so far"),
     "broken_connections": Variable(0, "persistent connections that have broken so far"),
     "last_error": Variable("", "error of the request that ended last; empty if it succeeded"),
+    "last_service": Variable("", "service that sent the last response, behind the proxy if any"),
 }
 """The variables under `flows.NAME`. In addition, `errors.ERROR` counts failed requests by error."""
 ERRORS = "errors"

@@ -530,12 +530,14 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
         ),
         Kind(
             "traffic.response",
-            "port caller name service answerer source address target error cause duration",
+            "port caller name service answerer source address target error cause duration "
+            "backend backend_node",
             "the request of a `request` event to this node's `port` has ended, `duration` seconds "
             "after it was sent from the node `source`. `answerer` is the task that accepted it. "
             "`address` and `target` are the address and the node to which it was routed. If the "
             "task `caller` on this node has sent it, it went to `port` (null for a ping) of the "
-            "DNS name or address `name`",
+            "DNS name or address `name`. Only if a flow's proxy has forwarded it: the task "
+            "`backend` on `backend_node` has responded",
         ),
         Kind(
             "request.failed",

@@ -228,7 +228,6 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
         expect(tab.get_by_role("dialog")).to_contain_text("restarts the session")
         button(tab, "Start lesson").click()
         expect(tab.locator(".lesson-steps")).to_be_visible()
-        button(tab, "100×").click()
         for done, step in enumerate(steps):
             expect(tab.locator(".lesson-steps .done")).to_have_count(done)
             if done == 2:
@@ -243,19 +242,55 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
 
 
 @slow
-def test_a_step_selects_its_layer_and_the_student_may_choose_another(tab):
-    lesson = load_lesson("gossip")
+def test_a_step_opens_its_layer_and_the_student_may_choose_another(tab):
+    lesson = load_lesson("blue-green")
+    third = lesson.steps[2].model_copy(update={"layer": "tasks"})
+    lesson = lesson.model_copy(update={"steps": (*lesson.steps[:2], third)})
     selected = tab.locator("#layers [aria-pressed=true]")
     with served_page(lessons=[lesson]) as server:
         server.call("lesson", position=0)
         tab.goto(server.url)
-        expect(selected).to_have_text("Gossip")
+        expect(selected).to_have_text("Requests")
         button(tab, "Raft").click()
-        server.run("sim speed 0; echo $((6 * 7))")
+        server.run("echo $((6 * 7))", "m1")
         expect(screen(tab)).to_contain_text("42")
         expect(selected).to_have_text("Raft")
-        server.run(lesson.steps[0].command)
-        expect(selected).to_have_text("Gossip")
+        server.run(lesson.steps[0].command, "m1")
+        expect(selected).to_have_text("Requests")
+        expect(tab.locator(".stop").filter(has_text="responds")).to_contain_text("blue.")
+        server.run(lesson.steps[1].command, "m1")
+        expect(tab.locator(".lesson-steps .done")).to_have_count(2)
+        expect(selected).to_have_text("Requests")  # The result stays in view.
+        tab.click(".current .try")
+        expect(selected).to_have_text("Tasks")
+
+
+@slow
+def test_a_wait_is_played_across_a_reload_and_offers_a_rewind_if_it_is_in_vain(tab):
+    lesson = load_lesson("failover")
+    done = tab.locator(".lesson-steps .done")
+    with served_page(lessons=[lesson]) as server:
+        server.call("lesson", position=0)
+        server.run("sleep 1; docker node ls; sleep 1\nsim crash node4\nsim restart node4")
+        tab.goto(server.url)
+        tab.click(".current .play")
+        expect(tab.locator(".current .play")).to_contain_text("Playing until the leader marks")
+        button(tab, "100×").click()
+        expect(tab.locator(".offer")).to_contain_text("didn't happen within 120 s")
+        expect(button(tab, "Resume")).to_be_visible()
+        for scheme in ("light", "dark"):
+            tab.emulate_media(color_scheme=scheme)
+            assert serious_findings(tab) == []
+        button(tab, "Rewind").click()
+        expect(done).to_have_count(1)
+        button(tab, "Crash node4").click()
+        tab.click(".current .play")
+        tab.reload()
+        expect(done).to_have_count(3)
+        expect(tab.locator(".pause")).to_contain_text("the leader marks node4 as down")
+        button(tab, "Step").click()
+        expect(tab.locator(".pause")).to_contain_text("task web.")
+        assert re.findall(r"\$ sim (\w+)", server.read_screen())[2:] == ["rewind", "crash"]
 
 
 @slow

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64encode
 
 import pytest
 
-from simswarm.play.lessons import load_shipped_lessons
+from simswarm.play.lessons import load_lesson
 from simswarm.play.shell import HOME
 from simswarm.play.web.console import MAX_QUEUED_LINES
-from tests.play.web.served import served_page, wait_until
+from tests.play.web.served import SWARM, served_page, wait_until
 
 LONG_COMMAND = "sim speed 1; echo started; sleep 3000"
 
@@ -141,10 +142,34 @@ def test_a_write_that_is_based_on_outdated_content_is_refused(server):
     assert server.call("files/read", path="a")["text"] == "third"
 
 
-def test_a_lesson_starts_at_real_time_although_the_clock_was_paused():
-    with served_page(speed=0, lessons=load_shipped_lessons()) as server:
+def test_a_lesson_pauses_the_clock_and_free_play_resumes_it():
+    with served_page(speed=10, lessons=[load_lesson("swarm-init")]) as server:
         server.call("lesson", position=0)
+        assert server.call("poll")["speed"] == 0
+        server.call("lesson", position=None)
+        server.run("docker swarm init")  # This would complete the first step.
         assert server.call("poll")["speed"] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("layer", "command", "event"),
+    [
+        ("raft", "sim crash leader", r"is candidate in term 2|vote for me in term 2"),
+        ("tasks", "sim crash node3", "the managers see node3 as down"),
+        ("gossip", "true", r"node\d to node\d: ping \(travelling\)"),
+        ("trust", "docker service create -d --secret key nginx", "now has key in memory"),
+        ("requests", "sim crash node3", "no event for 30 s"),
+    ],
+)
+def test_step_silently_stops_at_what_the_layer_draws(server, layer, command, event):
+    managers = SWARM.replace("worker", "manager")
+    screen = server.run(f"{managers}\necho x | docker secret create key -\nsim wait\n{command}")
+    server.call("clock/step", layer=layer)
+    assert re.fullmatch(rf"paused at [\d.]+ s: .*({event}).*", server.call("poll")["pause"])
+    server.call("clock/speed", speed=1)
+    wait_until(lambda: server.call("poll")["pause"] is None)
+    assert server.read_screen() == screen
 
 
 def test_the_story_names_a_failed_command_once_and_in_full(server):

@@ -4,16 +4,18 @@ steps:
   - text: These three machines run Docker, but they are in no swarm. Create a swarm on `node1`.
     node: node1
     command: docker swarm init
+    layer: trust
     done_when:
       cluster: nodes.node1.role == 'manager'
     explanation: >-
-      `node1` is now a manager, and the leader of a swarm of one node. It has created four things
-      that the next steps show: a certificate authority, a certificate of its own, two join tokens,
-      and an encrypted log.
+      `node1` is now a manager, and the leader of a swarm of one node. Its card shows what it has
+      created: a certificate of its own, the key of a certificate authority, two join tokens, and an
+      encrypted log.
 
   - text: Print the root certificate of the swarm's certificate authority (CA).
     node: node1
     command: docker swarm ca
+    layer: trust
     done_when:
       ran: docker swarm ca
       output: BEGIN CERTIFICATE
@@ -26,6 +28,7 @@ steps:
       `TLS Info`.
     node: node1
     command: docker node inspect --pretty self
+    layer: trust
     done_when:
       ran: docker node inspect
       output: Issuer
@@ -38,6 +41,7 @@ steps:
       and find the settings of `Raft` too.
     node: node1
     command: docker info
+    layer: trust
     done_when:
       ran: docker (system )?info
       output: Expiry Duration
@@ -50,6 +54,7 @@ steps:
   - text: Print the join tokens for workers and for managers. Which part do they share?
     node: node1
     command: docker swarm join-token -q worker; docker swarm join-token -q manager
+    layer: trust
     done_when:
       ran: docker swarm join-token .*(worker|manager)
       output: SWMTKN
@@ -57,14 +62,17 @@ steps:
       The long part that they share is a hash of the root certificate, with which a new machine
       recognizes the right swarm. The last part is a secret, and determines the machine's role.
 
-  - text: Use the worker token to add `node2` to the swarm.
+  - text: >-
+      Use the worker token to add `node2` to the swarm. Predict: which of the things on the card of
+      `node1` will it get?
     node: node2
     command: docker swarm join --token $(ssh node1 docker swarm join-token -q worker) node1:2377
+    layer: trust
     done_when:
       cluster: nodes.node2.status == 'ready' && nodes.node2.role == 'worker'
     explanation: >-
-      `node2` presented the token, and the CA signed a certificate for it. From now on, `node2`
-      identifies itself with that certificate, and no longer needs the token.
+      Only a certificate. `node2` presented the token, and the CA signed a certificate for it. From
+      now on, `node2` identifies itself with that certificate, and no longer needs the token.
 
   - text: >-
       Managers keep the swarm's state, including the CA's private key, in the Raft log. The log is
@@ -72,6 +80,7 @@ steps:
       unlock key in a file.
     node: node1
     command: docker swarm update --autolock=true && docker swarm unlock-key -q > unlock.key
+    layer: trust
     done_when:
       ran: docker swarm unlock-key .*> ?unlock\.key
     explanation: >-
@@ -81,17 +90,19 @@ steps:
   - text: "Predict: can the manager still list its nodes after Docker restarts? Then try it."
     node: node1
     command: systemctl restart docker; docker node ls
+    layer: trust
     done_when:
       ran: docker
       status: failure
       output: needs to be unlocked
     explanation: >-
-      Without the unlock key, the manager can't read its own log. Neither could a thief who has
-      stolen the disk.
+      Without the unlock key, the manager can't read its own log, so no node can sign certificates
+      now. A thief who has stolen the disk couldn't read the log either.
 
   - text: Unlock the manager with the key that you saved.
     node: node1
     command: docker swarm unlock < unlock.key
+    layer: trust
     done_when:
       ran: docker swarm unlock($|[ ;<&])
       cluster: raft.leader == 'node1'

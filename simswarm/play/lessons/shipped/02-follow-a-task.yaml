@@ -48,9 +48,14 @@ steps:
       cluster: services.db.desired >= 1
     explanation: The command succeeded, because the API only checks that the service is valid.
 
-  - text: "Predict: which component is the last to handle `db.1`? Then print its path."
+  - text: "Predict: which component is the last to handle `db.1`?"
+    wait_until: the task gets no further
+    done_when:
+      cluster: services.db.last_error.contains('no suitable node')
+
+  - text: Print the path of `db.1`.
     node: node1
-    command: sleep 1; sim explain task db.1
+    command: sim explain task db.1
     done_when:
       ran: sim explain task db
       output: no suitable node
@@ -65,9 +70,14 @@ steps:
     done_when:
       ran: docker node update .*--label-add[ =].?disk=ssd
 
-  - text: Wait for the container to start, and print the path of `db.1` again.
+  - text: "Predict: will Swarm create a new task, or go on with the pending one?"
+    wait_until: "`db` runs"
+    done_when:
+      cluster: services.db.running >= 1
+
+  - text: Print the path of `db.1` again.
     node: node1
-    command: sleep 5; sim explain task db.1
+    command: sim explain task db.1
     done_when:
       ran: sim explain task db
       output: running on

@@ -30,15 +30,21 @@ steps:
       ran: docker (container )?(kill|rm)
       cluster: services.web.killed >= 1
 
-  - text: Wait ten seconds, and list the tasks of `web`.
+  - text: Watch the card of `node2`.
+    wait_until: "`web` runs again"
+    done_when:
+      cluster: services.web.failed >= 1 && services.web.running >= 1
+    explanation: The replacement waited for the restart delay of 5 s.
+
+  - text: List the tasks of `web`.
     node: node1
-    command: sleep 10; docker service ps web
+    command: docker service ps web
     done_when:
       ran: docker service ps
       output: (?s)Running +Running.*Shutdown
     explanation: >-
       Slot 1 now has two tasks with different IDs. A task runs only once: the old task has failed
-      permanently, and a new task with a new container replaced it after the restart delay of 5 s.
+      permanently, and a new task with a new container has replaced it.
 
   - text: >-
       The restart policy decides whether a task is replaced. Create a service with the policy
@@ -51,17 +57,23 @@ steps:
       ran: --restart-condition[ =].?none
       cluster: services.once.running >= 1
 
-  - text: >-
-      Kill its container too. Predict: how many replicas will each service have in ten seconds?
+  - text: "Kill its container too. Predict: will a new task take its slot?"
     node: node2
     command: docker kill $(docker ps -q --filter name=once)
     done_when:
       ran: docker (container )?(kill|rm)
       cluster: services.once.killed >= 1
 
-  - text: Wait ten seconds, and compare the two services.
+  - text: "`node2` reports the exit to the leader. Watch for a replacement on its card."
+    wait_until: the leader has recorded the failure
+    done_when:
+      cluster: services.once.failed >= 1 && services.once.tasks == 0
+    explanation: >-
+      For `web`, the leader created the next task at this point. For `once`, it creates none.
+
+  - text: Compare the two services.
     node: node1
-    command: sleep 10; docker service ls
+    command: docker service ls
     done_when:
       ran: docker service (ls|list)
       output: once +replicated +0/1

@@ -37,9 +37,14 @@ steps:
       ran: --reserve-cpu[ =]3(\.0+)?($|[ ;&])
       cluster: services.big.desired == 4
 
-  - text: Swarm accepted the service. See what became of its four tasks.
+  - text: Swarm accepted the service. Watch the scheduler place its four tasks.
+    wait_until: three tasks of `big` run
+    done_when:
+      cluster: services.big.running == 3 && services.big.pending == 1
+
+  - text: See what became of the fourth task.
     node: node1
-    command: sleep 5; docker service ps --no-trunc big
+    command: docker service ps --no-trunc big
     done_when:
       ran: docker service ps
       output: insufficient resources
@@ -54,13 +59,13 @@ steps:
     done_when:
       cluster: nodes.node4.status == 'ready'
 
-  - text: Check the replicas of both services.
-    node: node1
-    command: sleep 5; docker service ls
+  - text: Watch the card of `node4`.
+    wait_until: all four tasks of `big` run
     done_when:
-      ran: docker service (ls|list)
-      output: big +replicated +4/4
-    explanation: The pending task was scheduled as soon as there was a node with enough capacity.
+      cluster: services.big.running == 4
+    explanation: >-
+      The pending task was scheduled as soon as there was a node with enough capacity. The tasks of
+      `web` stay where they are.
 conclusion: >-
   To scale, you change the desired number of replicas, and the leader adds or removes tasks until
   that number is reached. Swarm neither measures load nor adds nodes, so a task that fits nowhere

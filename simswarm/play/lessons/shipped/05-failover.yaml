@@ -6,7 +6,7 @@ setup:
   - ssh node2 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
   - ssh node3 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
   - ssh node4 docker swarm join --token $(docker swarm join-token -q worker) node1:2377
-  - sleep 5
+  - sim wait
   - docker service create --name web --replicas 4 nginx
 steps:
   - text: >-
@@ -27,21 +27,21 @@ steps:
       cluster: "!nodes.node4.up"
     explanation: A crashed machine sends no message, so the managers still consider `node4` ready.
 
-  - text: >-
-      Watch the cluster for 25 seconds, and then list the nodes and the tasks. (The 10× button, or
-      `sim speed 10`, shortens such waits.)
-    node: node1
-    command: sleep 25; docker node ls; docker service ps web
+  - text: Watch what the managers think of `node4`.
+    wait_until: the leader marks `node4` as down
     done_when:
-      ran: docker (node (ls|list)|service ps)
-      output: Down|Shutdown
       cluster: nodes.node4.status == 'down'
     explanation: >-
-      A node sends a heartbeat about every 5 s. About 15 s after the last one, which was up to 5 s
-      before the crash, the leader marked `node4` as down and created a new task on another node.
-      That task started after the restart delay of 5 s. The story's `gossip` lines come from a
-      separate protocol, with which the nodes check each other and stop sending requests to a dead
-      one.
+      A node sends a heartbeat about every 5 s. About 15 s after the last one, the leader gave up on
+      `node4`. The story's `gossip` lines come from a separate protocol, with which the nodes stop
+      sending requests to a dead one.
+
+  - text: "Predict: which node will replace the lost task?"
+    wait_until: four tasks run again
+    done_when:
+      cluster: services.web.running == 4 && nodes.node4.status == 'down'
+    explanation: >-
+      The leader created a new task on another node, which started after the restart delay of 5 s.
 
   - text: "Start `node4` again. Predict: will it get its task back?"
     node: node1
@@ -49,21 +49,20 @@ steps:
     done_when:
       ran: sim restart .*(node4|workers|all)
 
-  - text: Wait 15 seconds until `node4` is ready, and list the tasks that should be running.
-    node: node1
-    command: sleep 15; docker service ps --filter desired-state=running web
+  - text: Watch the card of `node4`.
+    wait_until: "`node4` is ready"
     done_when:
-      ran: docker service ps
       cluster: nodes.node4.status == 'ready' && nodes.node4.tasks == 0
     explanation: >-
       `node4` stays empty. Swarm doesn't stop a running task just to even out the load; `docker
       service update --force web` would replace all tasks and spread them again.
 
   - text: >-
-      Each follower has an election timer, which every heartbeat from the leader resets. Crash the
-      leader, and watch the timers in the browser. Predict: which manager will be the next leader?
+      Now crash the leader. Each follower has an election timer, which every heartbeat from the
+      leader resets.
     node: node2
     command: sim crash node1
+    layer: raft
     done_when:
       cluster: "!nodes.node1.up"
     explanation: >-
@@ -71,30 +70,72 @@ steps:
       the containers on the other nodes keep running.
 
   - text: >-
-      Wait 25 seconds for the election, and ask a surviving manager. If there is no leader yet, ask
-      again.
-    node: node2
-    command: sleep 25; docker node ls
+      Compare the two timers, and predict which manager will be the next leader. (The button Step
+      stops at every single message.)
+    wait_until: a timer expires
+    layer: raft
     done_when:
-      ran: docker node (ls|list)
-      output: node[23] .*Leader
+      event: vote for me.*travelling
     explanation: >-
-      Each timer runs for a random time between 10 and 20 s. The manager whose timer expires first
-      asks for votes, and wins with two of the three, including its own.
+      Each timer runs for a random time between 10 and 20 s. The manager whose timer expired first
+      is now a candidate: it has begun a new term, voted for itself, and asks the others for their
+      votes.
 
-  - text: >-
-      Crash a second manager. Predict: can the last manager still list the nodes? The answer takes
-      up to 40 seconds without any output; the 10× button, or `sim speed 10`, shortens the wait.
+  - text: "The request to `node1` is lost. Predict: how will the other follower respond?"
+    wait_until: the follower votes
+    layer: raft
+    done_when:
+      event: vote granted.*travelling
+    explanation: >-
+      It hadn't voted in this term yet, and the candidate's log is as complete as its own. So it has
+      stored its vote on disk, and grants it.
+
+  - text: "Predict: are two votes enough, although `node1` never responds?"
+    wait_until: the vote arrives
+    layer: raft
+    done_when:
+      cluster: raft.leader in ['node2', 'node3']
+    explanation: >-
+      Two of three are a majority, so the candidate is now the leader. It appends an entry of the
+      new term to its log, which is dashed: not committed yet.
+
+  - text: Watch that entry travel to the follower.
+    wait_until: both have committed it
+    layer: raft
+    done_when:
+      event: commit index \d+ \(arrived
+    explanation: >-
+      A majority has stored the entry, so the swarm can change again. Waiting for the timer took
+      seconds, but the election only milliseconds.
+
+  - text: "Crash a second manager. Predict: can the last one lead the swarm alone?"
     node: node2
-    command: sim crash node3; sleep 20; docker node ls
+    command: sim crash node3
+    layer: raft
+    done_when:
+      cluster: "!nodes.node3.up && !nodes.node1.up"
+
+  - text: Watch the timer of `node2`.
+    wait_until: "`node2` asks for votes"
+    layer: raft
+    done_when:
+      event: node2 to .*vote for me
+    explanation: >-
+      Both requests are lost. One vote out of three is not a majority, so `node2` will start one
+      election after another.
+
+  - text: Ask `node2` for the list of nodes.
+    node: node2
+    command: docker node ls
+    layer: raft
     done_when:
       ran: docker (node|service)
       status: failure
       output: does not have a leader|deadline exceeded
       cluster: raft.members_reachable == 0
     explanation: >-
-      One manager out of three is not a majority, so it can't be the leader. Run `docker ps` on
-      it to see that its containers still run, and `sim restart node1` to restore the quorum.
+      Without a leader, a manager can't even list the nodes. Run `docker ps` on it to see that its
+      containers still run.
 conclusion: >-
   The leader detects a failed node by its missing heartbeats, and replaces its tasks on other nodes.
   The managers replace a failed leader by an election, which needs a majority. Three managers

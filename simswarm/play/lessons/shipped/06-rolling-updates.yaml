@@ -32,33 +32,50 @@ steps:
       An update will replace one task at a time, start each new task before it stops the old one,
       and roll back if a new task fails.
 
-  - text: Deploy version 1 as the stack `shop`, and wait until it runs.
+  - text: Deploy version 1 as the stack `shop`.
     node: node1
-    command: docker stack deploy -c stack.yml shop && sim wait
+    command: docker stack deploy -c stack.yml shop
+    done_when:
+      cluster: services.shop_web.image == 'shop/web:1'
+
+  - text: A task counts as running only once its health check has passed.
+    wait_until: all three tasks run
     done_when:
       cluster: services.shop_web.images['shop/web:1'] >= 3
 
-  - text: >-
-      Update to version 2, and send a request every second meanwhile. Predict: which version will
-      respond, and will any request fail? (The 10× button, or `sim speed 10`, shortens the wait. If
-      you miss the update, go back with `sim rewind`.)
+  - text: "Update to version 2. Predict: how many tasks will run during the update?"
     node: node1
-    command: >-
-      docker service update --detach --image shop/web:2 shop_web; for i in $(seq 20); do curl -s
-      localhost:8080; sleep 1; done
+    command: docker service update --detach --image shop/web:2 shop_web
+    done_when:
+      cluster: >-
+        services.shop_web.image == 'shop/web:2' && services.shop_web.images['shop/web:1'] >= 1
+
+  - text: Watch the order in which tasks start and stop.
+    wait_until: two tasks run version 2
+    done_when:
+      cluster: services.shop_web.images['shop/web:2'] >= 2
+
+  - text: >-
+      Send six requests in the middle of the update. Predict: which version will respond, and will
+      any request fail?
+    node: node1
+    command: for i in $(seq 6); do curl -s localhost:8080; done
     layer: requests
     done_when:
       ran: curl
-      output: (?s)\(shop/web:2\).*\(shop/web:1\)
+      output: '(?s)web:1\).*web:2\)|web:2\).*web:1\)'
     explanation: >-
-      With `parallelism: 1`, the slots are updated one after another, so both versions respond for
-      a while. They must be compatible with each other.
+      With `parallelism: 1`, the slots are updated one after another, so both versions respond for a
+      while. They must be compatible with each other.
 
-  - text: >-
-      Wait for the end of the update. List the tasks, and compare the times at which they started
-      and stopped.
+  - text: One slot is left.
+    wait_until: the update is complete
+    done_when:
+      cluster: services.shop_web.images['shop/web:2'] >= 3 && !services.shop_web.updating
+
+  - text: List the tasks, and compare the times at which they started and stopped.
     node: node1
-    command: sim wait; docker service ps shop_web
+    command: docker service ps shop_web
     done_when:
       ran: docker (service|stack) ps
       output: shop/web:2
@@ -82,18 +99,28 @@ steps:
     done_when:
       cluster: services.shop_web.image == 'shop/web:3' || services.shop_web.update_state.startsWith('rollback')
 
+  - text: Watch for a fourth task.
+    wait_until: a container of version 3 has started
+    done_when:
+      cluster: services.shop_web.versions == 2
+
   - text: "Send a request while the broken task is starting. Predict: can it reach that task?"
     node: node1
-    command: sleep 5; curl localhost:8080
+    command: curl localhost:8080
+    layer: requests
     done_when:
       ran: curl
       output: Hello from shop_web.*shop/web:2
     explanation: A task receives requests only once it is healthy, so version 2 responded.
 
-  - text: >-
-      Wait 20 seconds for the health check to give up, and list the tasks again.
+  - text: The health check runs every 3 s, and gives up after three failures.
+    wait_until: Swarm has rolled back
+    done_when:
+      cluster: services.shop_web.update_state == 'rollback_completed'
+
+  - text: List the tasks again.
     node: node1
-    command: sleep 20; docker service ps shop_web
+    command: docker service ps shop_web
     done_when:
       ran: docker (service|stack) ps
       output: shop/web:3 .*(Failed|Complete)

@@ -18,9 +18,7 @@ steps:
       The scheduler picks the node with the fewest tasks of the service, so each node gets one.
       Managers run tasks too.
 
-  - text: >-
-      A constraint excludes nodes. Keep `web` off the manager. The command waits until the update is
-      complete; the 10× button, or `sim speed 10`, shortens the wait.
+  - text: A constraint excludes nodes. Keep `web` off the manager.
     node: node1
     command: docker service update --constraint-add node.role==worker web && docker service ps web
     done_when:
@@ -58,19 +56,27 @@ steps:
     done_when:
       cluster: nodes.node4.availability == 'drain'
 
-  - text: Wait ten seconds, and see where the tasks of `api` run now.
-    node: node1
-    command: sleep 10; docker service ps --filter desired-state=running api
+  - text: Watch the tasks leave `node4`.
+    wait_until: six tasks of `api` run on other nodes
     done_when:
-      ran: docker service ps .*api
       cluster: services.api.running >= 6 && nodes.node4.tasks == 0
     explanation: All six run in zone `a`. A preference never keeps a task from running.
 
-  - text: Now require zone `b` with a constraint, and predict the state of the task.
+  - text: Now require zone `b` with a constraint.
     node: node1
-    command: >-
-      docker service create --detach --name db --constraint node.labels.zone==b postgres; sleep 2;
-      docker service ps --no-trunc db
+    command: docker service create --detach --name db --constraint node.labels.zone==b postgres
+    done_when:
+      ran: node\.labels\.zone ?== ?b
+      cluster: services.db.desired >= 1
+
+  - text: Predict the state of the task.
+    wait_until: the scheduler has checked every node
+    done_when:
+      cluster: services.db.last_error.contains('no suitable node')
+
+  - text: Read the scheduler's reasons.
+    node: node1
+    command: docker service ps --no-trunc db
     done_when:
       ran: docker service ps .*db
       output: no suitable node

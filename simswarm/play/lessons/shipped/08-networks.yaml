@@ -19,13 +19,14 @@ steps:
   - text: >-
       `node1` runs no task of `web`. Predict: what happens to requests that you send to `node1`?
     node: node1
-    command: sleep 3; for i in 1 2 3 4; do curl -s node1:8080; done
+    command: for i in 1 2 3 4; do curl -s node1:8080; done
+    layer: requests
     done_when:
       ran: curl
       output: Hello from web
     explanation: >-
       Every node accepts connections on a published port, and forwards them to the service's tasks
-      in turn. This is the routing mesh.
+      in turn. This is the routing mesh. The arrow shows the way of the last request.
 
   - text: Containers find a service by its name. Look up `web` from inside a container.
     node: node2
@@ -47,10 +48,10 @@ steps:
       These are the addresses of the two containers. `node2` has learned about the task on `node3`
       through gossip, in which nodes pass updates on to each other.
 
-  - text: >-
-      Crash `node3`, and send two requests immediately. Predict: will both succeed?
+  - text: "Crash `node3`, and send two requests. Predict: will both succeed?"
     node: node1
     command: sim crash node3; curl node1:8080; curl node1:8080
+    layer: requests
     done_when:
       ran: curl .*:8080\b
       output: curl. \((7|28)\)
@@ -60,11 +61,15 @@ steps:
       For a few seconds, `node1` doesn't know about the crash, and still forwards every second
       request to `node3`. Those requests fail.
 
-  - text: >-
-      Give the swarm 25 seconds, and send four more requests. (The 10× button, or `sim speed 10`,
-      shortens the wait.)
+  - text: Give the swarm time to notice.
+    wait_until: the lost task is replaced
+    done_when:
+      cluster: nodes.node3.status == 'down' && services.web.running == 2
+
+  - text: Send four more requests.
     node: node1
-    command: sleep 25; for i in 1 2 3 4; do curl -s node1:8080; done
+    command: for i in 1 2 3 4; do curl -s node1:8080; done
+    layer: requests
     done_when:
       ran: curl
       output: Hello from web

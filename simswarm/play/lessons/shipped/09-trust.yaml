@@ -9,6 +9,7 @@ steps:
       all machines see the same files.
     node: node1
     command: docker swarm join-token -q worker > worker.token; cat worker.token
+    layer: trust
     done_when:
       ran: docker swarm join-token .*worker.*> ?worker\.token
     explanation: >-
@@ -18,16 +19,18 @@ steps:
   - text: Join `node2` with the token.
     node: node2
     command: docker swarm join --token $(cat worker.token) node1:2377
+    layer: trust
     done_when:
       cluster: nodes.node2.status == 'ready' && nodes.node2.role == 'worker'
     explanation: >-
       `node2` compared the swarm's root certificate with the hash, and the manager checked the
-      secret. The swarm's certificate authority (CA) then issued a certificate with the role
-      `worker`.
+      secret. The swarm's certificate authority (CA) then issued the worker certificate on the card
+      of `node2`.
 
   - text: "`node2` is a member now. Predict: may it list the swarm's nodes?"
     node: node2
     command: docker node ls
+    layer: trust
     done_when:
       ran: docker (node|service)
       node: node2
@@ -39,6 +42,7 @@ steps:
   - text: Suppose that the token has leaked. Replace it with a new one, and compare the two.
     node: node1
     command: docker swarm join-token --rotate -q worker; cat worker.token
+    layer: trust
     done_when:
       ran: docker swarm join-token( -\S+)* (--rotate( -\S+)* worker|worker( -\S+)* --rotate)
       output: SWMTKN
@@ -48,15 +52,19 @@ steps:
   - text: A stranger has found the old token. Try to join with it.
     node: stranger
     command: docker swarm join --token $(cat worker.token) node1:2377
+    layer: trust
     done_when:
       ran: docker swarm join\b
       status: failure
       output: valid join token is necessary
-    explanation: The CA refuses to issue a certificate, and without one the stranger stays outside.
+    explanation: >-
+      The CA refuses to issue a certificate, so the stranger's card stays empty, and the stranger
+      stays outside.
 
   - text: "`node2` joined with that same old token. Predict: is it still a member?"
     node: node1
     command: docker node ls
+    layer: trust
     done_when:
       ran: docker node (ls|list)
       output: node2 +Ready
@@ -69,14 +77,16 @@ steps:
     command: >-
       docker swarm join --token $(ssh node1 docker swarm join-token -q manager) node1:2377 && docker
       node ls
+    layer: trust
     done_when:
       ran: docker swarm join\b
       status: any
       output: joined a swarm as a manager
       cluster: nodes.node3.role == 'manager'
     explanation: >-
-      The token alone made `node3` a manager, with a copy of the swarm's whole state and control
-      over every node. Protect the manager token like a root password.
+      The token alone made `node3` a manager. Its card shows that it has received the CA's key and
+      both tokens with the log, so it can admit any machine. Protect the manager token like a root
+      password.
 conclusion: >-
   A machine presents a join token, and the swarm's CA issues a certificate that contains the
   machine's role. The token authenticates both sides: its secret proves that the machine may join,

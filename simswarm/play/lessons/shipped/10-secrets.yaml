@@ -8,23 +8,30 @@ steps:
   - text: Store a password in the swarm, as the secret `password-1`.
     node: node1
     command: echo opensesame | docker secret create password-1 -
+    layer: trust
     done_when:
       ran: docker secret create .*password-1
-    explanation: The managers keep the secret in their encrypted Raft log. No worker has it yet.
+    explanation: >-
+      The managers keep the secret in their encrypted Raft log, as the card of `node1` shows. No
+      worker has it yet.
 
   - text: "You are the swarm's administrator. Predict: will `inspect` show you the password?"
     node: node1
     command: docker secret inspect password-1
+    layer: trust
     done_when:
       ran: docker secret inspect
       output: password-1
     explanation: The API returns a secret's name and dates, but never its content.
 
-  - text: Create a database on `node2`, and give it the secret under the file name `password`.
+  - text: >-
+      Create a database on `node2`, and give it the secret under the file name `password`. Predict:
+      which cards will show the secret?
     node: node1
     command: >-
       docker service create --name db --constraint node.hostname==node2 --secret
       source=password-1,target=password postgres
+    layer: trust
     done_when:
       cluster: >-
         services.db.secrets.password == 'password-1' && services.db.running == 1 &&
@@ -36,6 +43,7 @@ steps:
   - text: Read the password from inside the container.
     node: node2
     command: docker exec $(docker ps -q --filter name=db) cat /run/secrets/password
+    layer: trust
     done_when:
       ran: cat /run/secrets/password($|[^-\w])
     explanation: >-
@@ -46,6 +54,7 @@ steps:
   - text: "It is time to change the password. Predict: can you remove the old secret first?"
     node: node1
     command: docker secret rm password-1
+    layer: trust
     done_when:
       ran: docker secret (rm|remove)
       status: failure
@@ -56,6 +65,7 @@ steps:
   - text: Create a second secret instead.
     node: node1
     command: echo swordfish | docker secret create password-2 -
+    layer: trust
     done_when:
       ran: docker secret create .*password-2
 
@@ -64,6 +74,7 @@ steps:
     command: >-
       docker service update --secret-rm password-1 --secret-add source=password-2,target=password db
       && docker service ps db
+    layer: trust
     done_when:
       cluster: >-
         services.db.secrets.password == 'password-2' &&
@@ -75,6 +86,7 @@ steps:
   - text: Read the password in the new container.
     node: node2
     command: docker exec $(docker ps -q --filter name=db) cat /run/secrets/password
+    layer: trust
     done_when:
       ran: cat /run/secrets/password($|[^-\w])
     explanation: >-

@@ -4,7 +4,7 @@ setup:
   - docker swarm init
   - ssh node2 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
   - ssh node3 docker swarm join --token $(docker swarm join-token -q manager) node1:2377
-  - sleep 5
+  - sim wait
   - docker service create --name web --replicas 0 nginx
 steps:
   - text: >-
@@ -20,12 +20,18 @@ steps:
       the entry once two of the three managers had stored it. Only then did it create a task, whose
       progress fills the later entries.
 
-  - text: >-
-      Cut `node1` off, and ask it for five replicas. It remains the leader for only 10 to 20 s, so
-      run both commands as one line, or pause the clock first. (If you were too slow, go back with
-      `sim rewind`.) Predict: will any new task start?
+  - text: Cut `node1` off from the other managers.
     node: node1
-    command: sim partition node1; docker service scale web=5
+    command: sim partition node1
+    layer: raft
+    done_when:
+      ran: sim partition .*(node1|leader)
+      cluster: raft.members_reachable == 2 && nodes.node1.leader
+    explanation: "`node1` hasn't noticed anything yet, and still considers itself the leader."
+
+  - text: "Ask `node1` for five replicas. Predict: will any new task start?"
+    node: node1
+    command: docker service scale web=5
     layer: raft
     done_when:
       ran: docker service (scale|update) .*5
@@ -38,11 +44,19 @@ steps:
       is not a majority, so the entry is not committed (its box is dashed), and no task was created.
       Your command waited until `node1` noticed that it had lost its followers, and stepped down.
 
-  - text: >-
-      Give `node2` and `node3` 15 seconds to elect a leader, and ask them about `web`. If there is
-      no leader yet, ask again. Predict: one replica or five?
+  - text: "Without heartbeats, both sides start elections. Predict: which side gets a leader?"
+    wait_until: both sides have tried
+    layer: raft
+    done_when:
+      event: node1 to .*vote for me
+      cluster: raft.leader in ['node2', 'node3']
+    explanation: >-
+      `node2` and `node3` are a majority, and have elected one of them. `node1` raises its own term
+      with each election that it starts in vain.
+
+  - text: "Ask the majority about `web`. Predict: one replica or five?"
     node: node2
-    command: sleep 15; docker service ls
+    command: docker service ls
     layer: raft
     done_when:
       ran: docker service (ls|list)
@@ -50,20 +64,20 @@ steps:
       cluster: raft.members_reachable == 2 && raft.leader != 'node1'
     explanation: >-
       The majority has never seen your entry. Its leader has committed an entry of a later term at
-      the same index, so the logs now disagree. Meanwhile, `node1` raises its own term with each
-      election that it starts in vain.
+      the same index, so the logs now disagree.
 
-  - text: >-
-      Heal the network, wait 30 seconds, and ask `node1`. If it has no leader yet, ask again.
-      Predict: will it deliver your entry at last?
+  - text: "Heal the network. Predict: will `node1` deliver your entry at last?"
     node: node1
-    command: sim heal; sleep 30; docker service ls
+    command: sim heal
     layer: raft
     done_when:
-      ran: docker service (ls|list)
-      node: node1
-      output: web .*/1\b
       cluster: raft.members_reachable == 3
+
+  - text: Watch the dashed entry in the log of `node1`.
+    wait_until: the entry is gone
+    layer: raft
+    done_when:
+      event: "node1: .*overwritten"
     explanation: >-
       The raised term of `node1` can force a new election. But `node1` can't win it, because its
       last entry has an older term than those of the others. As a follower, it has replaced your

@@ -10,74 +10,125 @@ setup:
 steps:
   - text: >-
       Once per second, each node probes one of the others with a ping. Break only the link between
-      `node2` and `node3`, for 10 seconds. Predict: will they consider each other dead?
+      `node2` and `node3`. Predict: will they consider each other dead?
     node: node1
-    command: "sim event '{link: {from: node2, to: node3, loss: 100%}, for: 10s}'; sleep 10"
+    command: "sim event '{link: {from: node2, to: node3, loss: 100%}}'"
     layer: gossip
     done_when:
-      ran: "sim event .*link.*loss: 100%.*for:"
+      ran: "sim event .*link.*loss: 100%"
       output: link node[23] to node[23]
-    explanation: >-
-      Neither even suspects the other. When a ping gets no answer within half a second, the node
-      asks others to ping for it, and their links work.
 
-  - text: >-
-      Freeze `node4` for 4 seconds, as an overload might, and watch the cards in the browser.
-      Predict: will the others declare it dead?
-    node: node1
-    command: "sim event '{pause: node4, for: 4s}'; sleep 5"
+  - text: Watch the pings. Sooner or later, one needs the broken link.
+    wait_until: a node asks for help
     layer: gossip
     done_when:
-      ran: "sim event .*pause: node4, for: [34]s"
+      event: ping node[23] for me
     explanation: >-
-      A node whose ping gets no answer, not even through others, only suspects `node4`, and gossips
-      that suspicion. A suspect has at least 4 s to object, so `node4` wakes up in time to announce
-      that it is alive. (If you saw no suspicion, nobody happened to ping it; try again.)
+      Its ping got no ack within half a second. Before it suspects anyone, it asks other nodes to
+      ping for it.
 
-  - text: >-
-      Now crash `node4`, and watch again. Predict: how long will the others take to declare it dead?
+  - text: Follow this indirect ping. The button Step stops at each of its messages.
+    wait_until: an ack comes back
+    layer: gossip
+    done_when:
+      event: ack from node[23] \(arrived
+    explanation: The helper's links work, so it has passed on the ack, and nobody is suspected.
+
+  - text: Repair the link, and freeze `node4`, as an overload might.
     node: node1
-    command: sim crash node4; sleep 10
+    command: sim heal; sim pause node4
+    layer: gossip
+    done_when:
+      ran: sim pause .*node4
+      cluster: "!nodes.node4.up"
+
+  - text: "Predict: will the others declare it dead after one failed probe?"
+    wait_until: a probe of `node4` fails
+    layer: gossip
+    done_when:
+      event: sees node4 as suspect
+    explanation: >-
+      A node whose ping gets no ack, not even through others, only suspects `node4`, and gossips
+      that suspicion. A suspect has at least 4 s to object.
+
+  - text: Let `node4` continue before that time is over.
+    node: node1
+    command: sim resume node4
+    layer: gossip
+    done_when:
+      ran: sim resume
+      cluster: nodes.node4.up
+
+  - text: Watch the card that suspects `node4`.
+    wait_until: "`node4` has objected"
+    layer: gossip
+    done_when:
+      event: sees node4 as alive
+    explanation: "`node4` learned of the suspicion, and announced that it is alive."
+
+  - text: "Now crash `node4`. Predict: how long will the others take to declare it dead?"
+    node: node1
+    command: sim crash node4
     layer: gossip
     done_when:
       ran: sim crash .*node4
-      cluster: "!nodes.node4.up && nodes.node1.gossip_members == 3"
-    explanation: >-
-      It takes about 6 s. After about 2 s, a ping has failed, and `node4` is a suspect. This time
-      it can't object, so the suspicion expires 4 s later, and gossip spreads the news.
+      cluster: "!nodes.node4.up"
 
-  - text: Wait 10 seconds, and ask the manager what it thinks of `node4`.
-    node: node1
-    command: sleep 10; docker node ls
+  - text: Watch the suspicion spread.
+    wait_until: all consider `node4` dead
     layer: gossip
     done_when:
-      ran: docker node (ls|list)
-      output: node4 +Down
+      cluster: >-
+        nodes.node1.gossip_members == 3 && nodes.node2.gossip_members == 3 &&
+        nodes.node3.gossip_members == 3
     explanation: >-
-      `Down` doesn't come from gossip. The manager waits for each node's heartbeats, and gives up
-      about 15 s after the last one. Only then does it replace the node's tasks.
+      It takes about 6 s. After about 2 s, a probe has failed, and `node4` is a suspect. This time
+      it can't object, so the suspicion expires 4 s later, and gossip spreads the news.
 
-  - text: Start `node4` again, and watch it return.
+  - text: The card of `node4` says that the managers still consider it ready.
+    wait_until: the manager marks `node4` as down
+    done_when:
+      cluster: nodes.node4.status == 'down'
+    explanation: >-
+      That status doesn't come from gossip. The manager waits for each node's heartbeats, and gives
+      up about 15 s after the last one. Only then does it replace the node's tasks.
+
+  - text: Start `node4` again.
     node: node1
-    command: sim restart node4; sleep 10
+    command: sim restart node4
     layer: gossip
     done_when:
       ran: sim restart .*(node4|workers|all)
-      cluster: nodes.node2.gossip_members == 4
+
+  - text: Watch it return.
+    wait_until: all consider `node4` alive
+    layer: gossip
+    done_when:
+      cluster: >-
+        nodes.node1.gossip_members == 4 && nodes.node2.gossip_members == 4 &&
+        nodes.node3.gossip_members == 4 && nodes.node4.gossip_members == 4
     explanation: It has joined the gossip group again, and the news has reached every node.
 
   - text: "Crash `node1`, the only manager. Predict: can the workers notice that on their own?"
     node: node2
-    command: sim crash node1; sleep 10
+    command: sim crash node1
     layer: gossip
     done_when:
-      ran: sim crash .*(node1|leader|managers)
-      cluster: "!nodes.node1.up && nodes.node2.gossip_members == 3"
+      cluster: "!nodes.node1.up"
+
+  - text: Watch the workers' cards.
+    wait_until: all consider `node1` dead
+    layer: gossip
+    done_when:
+      cluster: >-
+        nodes.node2.gossip_members == 3 && nodes.node3.gossip_members == 3 &&
+        nodes.node4.gossip_members == 3
     explanation: They have declared `node1` dead in the same way. Gossip needs no leader.
 
   - text: "`node1` ran a task of `web`. Predict: will one of four requests go to it, and fail?"
     node: node2
     command: for i in 1 2 3 4; do curl -s node2:8080; done
+    layer: requests
     done_when:
       ran: curl .*:8080\b
       output: Hello from web

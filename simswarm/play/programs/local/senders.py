@@ -207,6 +207,9 @@ def _connect_directly(node: str, container: Container, name: str, port: int) -> 
 
 def format_body(invocation: Invocation, outcome: RequestOutcome) -> str:
     """Return the body of a response, which names the task, its node and its image."""
+    traffic = invocation.playground.session.runner.simulation.traffic
+    if outcome.calls and not outcome.error and traffic.find_upstream(outcome.callee):
+        outcome = outcome.calls[-1]  # A proxy passes on the response of its backend.
     task = outcome.task
     node = outcome.route.node
     committed = invocation.playground.session.runner.state.committed

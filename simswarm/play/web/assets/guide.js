@@ -27,8 +27,9 @@ function suggestNextStep({ nodes, hasServices, hasFaults, joinCommand }) {
 }
 
 class Guide {
-  constructor(connection, workbench) {
-    Object.assign(this, { connection, workbench, catalogue: [], failure: null });
+  /** A lesson's step calls `openLayer(name)` when the student starts it, and `setSpeed(factor)` to wait. */
+  constructor(connection, workbench, { openLayer, setSpeed }) {
+    Object.assign(this, { connection, workbench, openLayer, setSpeed, catalogue: [], failure: null });
     this.heading = html("div", "guide-heading");
     this.body = html("div", { class: "guide-body", tabindex: 0, role: "group", "aria-label": "steps" });
     byId("guide").append(this.heading, this.body);
@@ -36,8 +37,9 @@ class Guide {
   }
 
   /** Show a `LessonState`, or the suggestion and the catalogue if `lesson` is null. */
-  update(lesson, suggestion) {
-    const content = JSON.stringify([lesson ?? suggestion, this.failure]);
+  update(lesson, suggestion, isClockRunning) {
+    this.isPlaying = isClockRunning && Boolean(lesson?.steps[lesson.done]?.wait_until);
+    const content = JSON.stringify([lesson ?? suggestion, this.failure, this.isPlaying]);
     if (content === this.drawn) return;
     this.drawn = content;
     if (lesson) this.drawLesson(lesson);
@@ -55,7 +57,7 @@ class Guide {
     this.body.scrollTop = 0;
   }
 
-  drawLesson({ position, steps, done, conclusion }) {
+  drawLesson({ position, steps, done, conclusion, offer }) {
     const { title, question } = this.catalogue[position];
     const next = this.catalogue[position + 1];
     updateChildren(this.heading, html("h2", {}, title),
@@ -63,17 +65,35 @@ class Guide {
       html("progress", { max: steps.length, value: done, "aria-label": "done steps" }),
       html("span", { class: "muted", role: "status" }, `${done} of ${steps.length} done`));
     updateChildren(this.body, prose(question, "lesson-question"),
-      html("ol", "lesson-steps", steps.map((step, n) => this.step(step, n, done))),
+      html("ol", "lesson-steps", steps.map((step, n) => this.step(step, n, done, offer))),
       done === steps.length && html("div", "conclusion", html("h3", {}, "Lesson complete"), prose(conclusion),
         next && html("button", { class: "button", onclick: () => this.start(position + 1) }, `Next: ${next.title}`)));
     this.scrollToProgress();
   }
 
-  step({ text, node, command, explanation }, number, done) {
+  step(step, number, done, offer) {
+    const { text, node, command, explanation, layer } = step;
     const state = number < done ? "done" : number === done ? "current" : "later";
     const mark = state === "done" ? html("span", { class: "number", role: "img", "aria-label": "done" }, "✓") : html("span", "number", `${number + 1}`);
     return html("li", { class: state, "aria-current": state === "current" && "step" }, mark,
-      html("div", {}, prose(text), state !== "later" && this.commandButton(node, command), explanation && prose(explanation, "explanation")));
+      html("div", {}, prose(text),
+        state !== "later" && command && this.commandButton(node, command, layer),
+        state === "current" && !command && [this.playButton(step), offer && this.rewindOffer(offer)],
+        explanation && prose(explanation, "explanation")));
+  }
+
+  playButton({ wait_until: goal, speed, layer }) {
+    const onclick = () => {
+      if (!this.isPlaying) this.openLayer(layer);
+      this.setSpeed(this.isPlaying ? 0 : speed);
+    };
+    return html("button", { class: `button play${this.isPlaying ? "" : " primary"}`, onclick },
+      `${this.isPlaying ? "Playing" : "Play"} until ${goal.replaceAll("`", "")}`, this.isPlaying && " (click to pause)");
+  }
+
+  rewindOffer({ text, command }) {
+    return html("div", "offer", html("p", { class: "alarm", role: "alert" }, text),
+      html("button", { class: "button", title: command, onclick: () => this.workbench.run(command) }, "Rewind"));
   }
 
   /** Scroll to the newest explanation, or further if the current step would not be visible. */
@@ -88,13 +108,16 @@ class Guide {
     this.body.scrollTop = Math.min(Math.max(first, showingEnd), current.offsetTop - margin);
   }
 
-  commandButton(node, command) {
+  commandButton(node, command, layer) {
     const title = `Insert this command into the prompt of ${node}`;
     // A line must not break after the dashes of a flag, and a whole join token would fill the panel.
     const words = command.replace(/(SWMTKN-1-\w{4})[\w-]+/, "$1…").split(/(\s+)/)
       .map((word, n) => (n % 2 ? word : html("span", "word", word)));
-    return html("button", { class: "try", title, onclick: () => this.workbench.insert(node, command) },
-      html("span", "prompt-label", `${node}$ `), words);
+    const onclick = () => {
+      if (layer) this.openLayer(layer);
+      this.workbench.insert(node, command);
+    };
+    return html("button", { class: "try", title, onclick }, html("span", "prompt-label", `${node}$ `), words);
   }
 
   async start(position) {

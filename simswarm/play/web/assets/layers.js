@@ -38,10 +38,13 @@ class LayerView {
     this.onChoose();
   }
 
-  /** Switch to the layer of a lesson's step when that step begins. The student may then choose another. */
+  /**
+   * Switch to the layer of the step that has just been done, so that its result stays in view while the
+   * student reads on. The guide opens the next step's layer when the student starts that step.
+   */
   followLesson(lesson) {
     const step = lesson && `${lesson.position} ${lesson.done}`;
-    const name = lesson?.steps[lesson.done]?.layer;
+    const name = lesson?.steps[Math.max(lesson.done - 1, 0)].layer;
     if (name && step !== this.step) this.select(name);
     this.step = step;
   }
@@ -57,7 +60,8 @@ class LayerView {
     frame.redraw = () => this.draw(this.frame);
     this.view.sides.style.setProperty("--tracks", layer.countTracks?.(frame) ?? (layer.arrows ? 1 : 0));
     for (const node of frame.nodes) updateChildren(this.slots.get(node.name), layer.card?.(node, frame));
-    updateChildren(this.caption, layer.caption?.(frame));
+    const pause = frame.isLive && frame.update.pause;
+    updateChildren(this.caption, pause && html("p", { class: "pause", role: "status" }, pause), layer.caption?.(frame));
     const isShown = (name) => frame.nodes.some((node) => node.name === name);
     const arrows = (layer.arrows?.(frame) ?? []).filter(({ from, to }) => from !== to && isShown(from) && isShown(to));
     updateChildren(this.arrows, this.assignTracks(arrows).map(({ arrow, track }) => this.arrow(arrow, track)));

@@ -35,19 +35,32 @@ class PlaygroundPage {
       onFailure: (error) => this.showFailure(error),
     });
     this.workbench = new Workbench(this.connection, () => this.cluster.lookAt(null)); // commands act on the present
-    this.guide = new Guide(this.connection, this.workbench);
+    this.guide = new Guide(this.connection, this.workbench, {
+      openLayer: (name) => this.cluster.layers.choose(name),
+      setSpeed: (speed) => this.setSpeed(speed),
+    });
     const run = (command) => this.workbench.run(command);
     this.cluster = new ClusterPanel({ run, onSeek: () => this.drawToolbar() });
     this.divider = new Divider(byId("divider"), byId("playground"));
     this.runningSpeed = 1; // the speed at which a paused clock resumes
     setChildren(byId("speeds"), SPEEDS.map((speed) =>
-      html("button", { class: "button", onclick: () => run(`sim speed ${speed}`) }, `${speed}×`)));
-    byId("pause").onclick = () => run(`sim speed ${this.state.speed ? 0 : this.runningSpeed}`);
-    byId("step").onclick = () => run("sim step");
+      html("button", { class: "button", onclick: () => this.setSpeed(speed) }, `${speed}×`)));
+    byId("pause").onclick = () => this.setSpeed(this.state.speed ? 0 : this.runningSpeed);
+    byId("step").onclick = () => this.controlClock("step", { layer: this.cluster.layers.name });
     byId("save").onclick = () => run(`sim save ${SAVED_NAME}`);
     byId("rewind").onclick = () => run(`sim rewind --to ${this.cluster.past / 1000}s`);
     byId("live").onclick = () => this.cluster.lookAt(null);
     this.setConnected(false);
+  }
+
+  setSpeed(speed) {
+    this.controlClock("speed", { speed });
+  }
+
+  /** Send a request of a clock's button, which prints nothing in the prompts. */
+  controlClock(action, request) {
+    this.cluster.lookAt(null);
+    this.connection.act(`clock/${action}`, request).catch((error) => this.showFailure(error));
   }
 
   /** Show an `Update` from the server. */
@@ -82,7 +95,7 @@ class PlaygroundPage {
       const [hasServices, hasFaults] = [run.services.length > 0, run.faults.length > 0];
       this.suggestion = suggestNextStep({ nodes, hasServices, hasFaults, joinCommand: this.workbench.findJoinCommand() });
     }
-    this.guide.update(this.state.lesson, this.suggestion);
+    this.guide.update(this.state.lesson, this.suggestion, this.state.speed > 0);
   }
 
   drawToolbar() {
@@ -91,7 +104,7 @@ class PlaygroundPage {
     this.connection.lookAt(past);
     // Two rows of cards need more room, and so do the layers with much on or above the cards.
     const nodes = this.state.consoles.length;
-    const isTall = ["raft", "gossip", "trust"].includes(this.cluster.layers.name);
+    const isTall = this.cluster.layers.name !== "tasks";
     const share = isTall ? (nodes > 4 ? 29 : 36) : nodes > MAX_COLUMNS ? 38 : 44;
     if (!this.divider.isMoved) this.divider.resize(share);
     setText(byId("clock"), seconds(past ?? now));

@@ -12,12 +12,13 @@ const nameDestination = ({ name, entry, port }) => `${name ?? entry}${port ? `:$
 
 /** Return the stops of a request, each with its node, what happened there, and the label of the hop to it. */
 function listStops(request) {
-  const { source, caller, name, entry, port, service, address, target, answerer, error, is_lost: isLost } = request;
+  const { source, caller, name, entry, port, service, address, target, answerer, backend, backend_node: backendNode, error, is_lost: isLost } = request;
   const wanted = name ?? `port ${port}`;
   const stops = [
     source && { node: source, text: `${caller ?? "curl"} ${port ? "sends to" : "pings"} ${nameDestination(request)}` },
     { node: entry, text: address ? `routes ${wanted} to ${address}` : wanted, hop: `to ${wanted}` },
     target && { node: target, text: answerer ?? address ?? service, hop: `to ${address}` },
+    backend && { node: backendNode, text: backend, hop: `to ${backend}` },
   ].filter(Boolean);
   const last = stops.at(-1);
   if (isLost) Object.assign(last, { text: `✕ no reply from ${last.text}`, state: "dead", isLost });
@@ -45,11 +46,11 @@ LAYERS.requests = {
   caption(frame) {
     const [request, ...earlier] = listRecentRequests(frame);
     if (!request) return html("p", "muted", "No request yet. Run curl on a published port, or in a container with a service's name.");
-    const { t, port, answerer, target, error, cause } = request;
+    const { t, port, answerer, target, backend, backend_node: backendNode, error, cause } = request;
     const outcome = error
       ? html("span", "alarm", `✕ ${error}${cause ? ` (${cause})` : ""}. `)
-      : `✓ ${answerer} on ${target} responded. `;
+      : `✓ ${backend ?? answerer} on ${backendNode ?? target} responded. `;
     return html("p", {}, html("b", {}, `${port ? "Request" : "Ping"} to ${nameDestination(request)}, ended at ${seconds(t)}: `), outcome,
-      earlier.length > 0 && html("span", "muted", `Before it: ${earlier.map((old) => (old.error ? `✕ ${old.error}` : old.answerer)).join(", ")}.`));
+      earlier.length > 0 && html("span", "muted", `Before it: ${earlier.map((old) => (old.error ? `✕ ${old.error}` : old.backend ?? old.answerer)).join(", ")}.`));
   },
 };
