@@ -19,11 +19,13 @@ from simswarm.play.lessons import (
     format_overdue_step,
     format_progress,
     format_unfinished_step,
+    format_wait,
     start_lesson,
 )
 from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
 from simswarm.play.program import NOT_FOUND, CommandError
 from simswarm.play.prompt import Prompt, is_blank
+from simswarm.play.stepping import EventReader
 from simswarm.serve.endpoints.simulation_control import list_violations
 from simswarm.serve.session import MANUAL, MAX_SPEED_FACTOR, TURN_SECONDS
 from simswarm.swarm.base.errors import describe_os_error
@@ -132,10 +134,12 @@ class Terminal:
     async def _continue_lesson(self, lesson: LessonProgress) -> None:
         """Print the lesson's progress, and play the steps that wait as fast as possible."""
         self._report_progress(lesson)
-        while lesson.is_waiting:
+        while lesson.is_waiting and (step := lesson.current_step) is not None:
+            events = EventReader(self._playground)
             self._playground.session.set_speed(MAX_SPEED_FACTOR)
             while self._playground.session.speed != MANUAL:
                 await asyncio.sleep(TURN_SECONDS / 10)
+            self.notify(format_wait(events.read(step.layer), self._playground.session.now))
             if lesson.done == self._shown_steps:
                 if lesson.is_overdue:
                     self.notify(format_overdue_step(lesson))

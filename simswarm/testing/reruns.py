@@ -2,7 +2,7 @@
 
     Hypothesis's final run of the test ──> simulate ──> the whole test again, once per candidate
 
-Each rerun gets the same fixtures, and draws the same values anew, so it shares no state with the
+Each rerun gets the same fixtures, and draws the same values again, so it shares no state with the
 others. It isn't a final run, so it prints no notes and starts no reruns of its own.
 
 Hypothesis has no public way to do this. This module and `examples.py` contain all uses of its

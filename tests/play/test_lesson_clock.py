@@ -202,3 +202,8 @@ def test_ctrl_c_stops_a_wait_in_the_terminal() -> None:
             assert playground.session.now < WAIT_LIMIT
 
     asyncio.run(take())
+
+
+def test_the_terminal_lists_what_has_happened_during_a_wait() -> None:
+    _, notices = asyncio.run(take_in_terminal(build_lesson(NODE_IS_DOWN), "sim crash node3"))
+    assert "    the managers see node3 as down\n    (The clock stops at " in notices

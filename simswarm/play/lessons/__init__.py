@@ -16,6 +16,7 @@ from simswarm.play.lessons.text import (
     format_overdue_step,
     format_progress,
     format_unfinished_step,
+    format_wait,
 )
 
 __all__ = [
@@ -28,6 +29,7 @@ __all__ = [
     "format_overdue_step",
     "format_progress",
     "format_unfinished_step",
+    "format_wait",
     "load_lesson",
     "load_shipped_lessons",
     "start_lesson",

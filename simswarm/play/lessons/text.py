@@ -8,9 +8,10 @@ from collections.abc import Sequence
 from simswarm.play.lessons.model import Lesson
 from simswarm.play.lessons.progress import WAIT_LIMIT, LessonProgress
 from simswarm.swarm.base.printable import printable
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import SECOND, Instant
 
 WIDTH = 80
+MAX_EVENTS = 8
 OVERDUE_NOTICE = (
     f"That didn't happen within {WAIT_LIMIT // SECOND} s, probably because the swarm has taken "
     "another course. Rewind to repeat the lesson's last command, or start the lesson again."
@@ -42,6 +43,13 @@ def format_progress(progress: LessonProgress, since: int | None = None) -> str:
         action = step.command or f"(The clock runs until {step.wait_until}.)"
         paragraphs += [_wrap(f"{heading}: {step.text}"), textwrap.indent(action, "    ")]
     return printable("\n\n".join(paragraphs)) + "\n"
+
+
+def format_wait(events: Sequence[str], now: Instant) -> str:
+    """List the last events of a wait, in place of the page's picture, and the time at its end."""
+    skipped = ["…"] if len(events) > MAX_EVENTS else []
+    lines = [*skipped, *events[-MAX_EVENTS:], f"(The clock stops at {now / SECOND:.3f} s.)"]
+    return textwrap.indent("\n".join(lines), "    ") + "\n"
 
 
 def format_overdue_step(progress: LessonProgress) -> str:

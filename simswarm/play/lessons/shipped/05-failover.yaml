@@ -33,8 +33,7 @@ steps:
       cluster: nodes.node4.status == 'down'
     explanation: >-
       A node sends a heartbeat about every 5 s. About 15 s after the last one, the leader gave up on
-      `node4`. The story's `gossip` lines come from a separate protocol, with which the nodes stop
-      sending requests to a dead one.
+      `node4`. Its task is still believed to run, until the leader has replaced it.
 
   - text: "Predict: which node will replace the lost task?"
     wait_until: four tasks run again
@@ -58,8 +57,8 @@ steps:
       service update --force web` would replace all tasks and spread them again.
 
   - text: >-
-      Now crash the leader. Each follower has an election timer, which every heartbeat from the
-      leader resets.
+      Now crash the leader. Raft has heartbeats of its own: the leader sends one every second, which
+      resets each follower's election timer.
     node: node2
     command: sim crash node1
     layer: raft
@@ -115,7 +114,9 @@ steps:
     done_when:
       cluster: "!nodes.node3.up && !nodes.node1.up"
 
-  - text: Watch the timer of `node2`.
+  - text: >-
+      Watch `node2`. If it is the leader, it first steps down, because no majority responds. Then
+      its election timer runs.
     wait_until: "`node2` asks for votes"
     layer: raft
     done_when:

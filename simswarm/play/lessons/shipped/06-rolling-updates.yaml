@@ -66,7 +66,8 @@ steps:
       output: '(?s)web:1\).*web:2\)|web:2\).*web:1\)'
     explanation: >-
       With `parallelism: 1`, the slots are updated one after another, so both versions respond for a
-      while. They must be compatible with each other.
+      while. They must be compatible with each other. A new task gets its share of the requests
+      once the nodes have learned of it.
 
   - text: One slot is left.
     wait_until: the update is complete
@@ -126,7 +127,8 @@ steps:
       output: shop/web:3 .*(Failed|Complete)
       cluster: services.shop_web.update_state.startsWith('rollback')
     explanation: >-
-      Version 3 never became healthy, so Swarm stopped it and rolled the service back. With
+      Version 3 never became healthy, so Swarm stopped it and rolled the service back. It is
+      `Complete`, not `Failed`, because it exited with status 0 when it was stopped. With
       `parallelism: 1`, it is tried in one slot only. With `order: start-first`, all three tasks of
       version 2 keep running. With `stop-first`, that slot serves no requests until the rollback has
       started version 2 again.
