@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Literal, get_args
 
+from simswarm.docker.units import strip_image_digest
 from simswarm.play.playground import Playground
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -61,6 +62,12 @@ async def step_to_next_event(playground: Playground, layer: Layer | None) -> Non
                 playground.pause(f"no event for {STEP_LIMIT // SECOND} s")
 
 
+def _name_task(record: TraceRecord, node: str) -> str:
+    """Name a task with its image, because the old and the new task of an update share a slot."""
+    image = strip_image_digest(record.get("image"))
+    return f"{record.get('service')}.{record.get('slot') or node} ({image})"
+
+
 def _describe_record(record: TraceRecord, layer: Layer) -> Iterator[str]:
     """Yield the description of a trace record if the layer draws it."""
     node = record.node
@@ -68,10 +75,9 @@ def _describe_record(record: TraceRecord, layer: Layer) -> Iterator[str]:
         case _, "event":
             yield str(record.get("text"))
         case "tasks", "task.state" if record.get("from") != record.get("to"):
-            name = f"{record.get('service')}.{record.get('slot') or record.get('assigned')}"
-            yield f"task {name} is {record.get('to')}"
+            yield f"task {_name_task(record, record.get('assigned'))} is {record.get('to')}"
         case "tasks", "engine.container" if record.get("action") in ("start", "die"):
-            yield f"container of {record.get('service')} on {node}: {record.get('action')}"
+            yield f"container of {_name_task(record, node)} on {node}: {record.get('action')}"
         case "tasks", "node.state":
             yield f"the managers see {record.get('subject')} as {record.get('to')}"
         case "raft", "raft.role":
