@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from simswarm.files.userfiles import read_file
+from simswarm.play.native_shell import NativeFiles
 from simswarm.play.shell import HOME, MemoryFiles
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -35,7 +36,7 @@ def copy_directory(directory: Path) -> MemoryFiles:
                 f"--files: expected at most {MAX_BYTES // 10**6} MB in {MAX_FILES:,} files, but "
                 f"{directory} has more; copy the course's files to a directory of their own"
             )
-    files = MemoryFiles()
+    files = NativeFiles()
     for path in paths:
         files.write(f"{HOME}/{path.relative_to(directory).as_posix()}", read_file(path, MAX_BYTES))
     return files

@@ -130,7 +130,7 @@ class Playground:
         self._start_time = scenario.until or 0
         self.layers = LayerHistories()
         self.engines = Engines(Session(scenario, speed, self.layers.attach))
-        self.files = files or MemoryFiles()
+        self.files = files or _create_native_files()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
         self.differs_from_recording = False
         """True if the initial scenario has an `x-digest` that its replay didn't reach."""
@@ -298,6 +298,12 @@ class Playground:
             await asyncio.wait([self._clock])
             with suppress(asyncio.CancelledError):
                 self._clock.result()
+
+
+def _create_native_files() -> MemoryFiles:
+    from simswarm.play.native_shell import NativeFiles  # A browser can't import bashkit.
+
+    return NativeFiles()
 
 
 def _drop_later_events(scenario: Scenario, end: Instant) -> Scenario:

@@ -28,7 +28,7 @@ from simswarm.play.program import (
 from simswarm.play.programs import ssh
 from simswarm.play.programs.registry import PROGRAMS, SHELL_DEFINITIONS
 from simswarm.play.programs.system import MAX_SLEEP
-from simswarm.play.shell import HOME, MAX_OUTPUT_BYTES, Shell, ShellCall, Sink
+from simswarm.play.shell import HOME, MAX_OUTPUT_BYTES, ShellCall, Sink
 from simswarm.serve.app import BUG_PREFIX
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import SimswarmError
@@ -99,7 +99,7 @@ class Prompt:
         self.has_logged_out = False
         """True if the last command was an `exit` with no `ssh` or container to return from."""
         commands = {name: partial(self._run_program, name, PROGRAMS[name]) for name in PROGRAMS}
-        self._shell = Shell(playground.files, commands)
+        self._shell = playground.files.open_shell(commands)
         self._shell.set_visible("docker", is_visible=False)
         self._is_shell_prepared = False
         self._reader: LineReader | None = None

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from posixpath import join
+from typing import NamedTuple
 
 from simswarm.play.lessons.model import DoneWhen, Lesson, Step
 from simswarm.play.playground import FinishedCommand, Playground
@@ -33,6 +34,14 @@ WAIT_LIMIT: Duration = 2 * MINUTE
 """The simulated time after which a step that waits in vain stops the clock."""
 WAIT_SPEEDS: Mapping[Layer, float] = {"tasks": 5, "raft": 3, "gossip": 1, "requests": 5, "trust": 5}
 """The speeds at which one can follow each layer: tasks change within seconds, pings more often."""
+
+
+class Bookmark(NamedTuple):
+    """A student's place in a lesson, with the times that a later rewind needs."""
+
+    done_times: list[Instant]
+    start_times: dict[int, Instant]
+    matched: FinishedCommand | None
 
 
 class LessonProgress:
@@ -58,6 +67,18 @@ class LessonProgress:
         self._events = EventReader(playground)
         """The unread events. A wait also reads those of the command step just before it."""
         self._begin_step()
+
+    @property
+    def bookmark(self) -> Bookmark:
+        """The place from which `resume` continues."""
+        return Bookmark(list(self._done_times), dict(self._start_times), self._matched)
+
+    def resume(self, bookmark: Bookmark) -> None:
+        """Continue from a bookmark, in a replay of the session in which it was taken."""
+        self._done_times = list(bookmark.done_times)
+        self._matched = bookmark.matched
+        self._begin_step()
+        self._start_times = dict(bookmark.start_times)
 
     def _begin_step(self) -> None:
         now = self._playground.session.now

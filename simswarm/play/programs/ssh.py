@@ -15,6 +15,7 @@ from simswarm.play.program import CommandError, Invocation
 from simswarm.play.shell import HOSTNAME_FILES, MemoryFiles, Shell
 
 NODE_VARIABLE = "SIMSWARM_NODE"
+LOGOUT_VARIABLE = "__has_logged_out"
 PLAN_PROGRAM = "__plan_ssh"
 SSH_FAILURE = 255
 _OPTIONS_WITH_VALUE = ("-i", "-l", "-o", "-p", "-F")
@@ -67,7 +68,7 @@ def write_hostname_files(files: MemoryFiles, node: str) -> None:
 
 def has_logged_out(shell: Shell) -> bool:
     """Return True if a shell's last command logged out."""
-    return bool(shell.get_variable("__has_logged_out"))
+    return bool(shell.get_variable(LOGOUT_VARIABLE))
 
 
 async def plan_ssh(invocation: Invocation) -> int:

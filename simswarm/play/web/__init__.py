@@ -4,9 +4,6 @@
                                                                       └─────────> run_feed.py
 
 The server holds all state except the selected tab and unsent input. The page polls for the messages
-in `messages.py`, and draws the cluster with the viewer's script.
+in `messages.py`, and draws the cluster with the viewer's script. Without a server, a Web Worker
+passes the same requests to the `PageApi` of `app.py`; see `tools/site/`.
 """
-
-from simswarm.play.web.server import serve_page
-
-__all__ = ["serve_page"]

@@ -58,9 +58,9 @@ class PageApp:
     """The ASGI application of the playground. It serves no Engine API."""
 
     def __init__(self, workspace: Workspace, access: Access) -> None:
-        self._workspace = workspace
+        self._api = PageApi(workspace)
         self._access = access
-        self._page = _build_page()
+        self._page = build_page((_ASSET_DIRECTORY / "served.js").read_text("utf-8"))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
@@ -70,10 +70,6 @@ class PageApp:
             return
         except ApiError as error:
             response = _encode({"message": error.message}, error.status)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            response = _encode({"message": f"invalid request: {error}"}, 400)
-        except SimswarmError as error:
-            response = _encode({"message": str(error)}, 409)
         response.headers.update(_SECURITY_HEADERS | {"Content-Security-Policy": self._page.policy})
         await response(scope, receive, send)
 
@@ -85,8 +81,26 @@ class PageApp:
         self._access.check_token(request.headers)
         if request.method != "POST":
             raise ApiError(405, f"expected a POST request, found {request.method}")
+        return await self._api.answer(path, await read_body(request))
+
+
+class PageApi:
+    """The requests of the page, whether they arrive over HTTP or as messages to a Web Worker."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self._workspace = workspace
+
+    async def answer(self, path: str, body: bytes) -> Response:
+        """Execute a request such as `/api/poll`, and return its result or its error as JSON."""
         self._workspace.playground.session.has_new_request = True
-        return _encode(await self._call(path, await read_body(request)))
+        try:
+            return _encode(await self._call(path, body))
+        except ApiError as error:
+            return _encode({"message": error.message}, error.status)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            return _encode({"message": f"invalid request: {error}"}, 400)
+        except SimswarmError as error:
+            return _encode({"message": str(error)}, 409)
 
     async def _call(self, path: str, body: bytes) -> object:
         """Execute an API request, and return the value for its response."""
@@ -181,12 +195,18 @@ def _encode(value: object, status: int = 200) -> Response:
     return Response(msgspec.json.encode(value), status, media_type="application/json")
 
 
-def _build_page() -> HostPage:
+def build_page(launcher: str, *, has_worker: bool = False) -> HostPage:
+    """Build the page. `launcher` is the script that creates a `PlaygroundPage` with a transport."""
+
     def read(name: str) -> str:
         return (_ASSET_DIRECTORY / name).read_text("utf-8")
 
     # The block keeps the names of these scripts apart from those of the viewer's script.
-    script = '"use strict";\n{\n' + "\n".join(map(read, _SCRIPTS)) + "}"
+    script = '"use strict";\n{\n' + "\n".join([*map(read, _SCRIPTS), launcher]) + "}"
     return build_host_page(
-        title="Playground", body=read("body.html"), script=script, style=read("style.css")
+        title="Playground",
+        body=read("body.html"),
+        script=script,
+        style=read("style.css"),
+        has_worker=has_worker,
     )

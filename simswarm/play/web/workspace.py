@@ -39,7 +39,7 @@ class Workspace:
         self._outbox = Outbox()
         self._feed = RunFeed()
         self._consoles: dict[str, Console] = {}
-        self._progress: LessonProgress | None = None
+        self.progress: LessonProgress | None = None
         self._starting_lesson = asyncio.Lock()
 
     async def aclose(self) -> None:
@@ -69,11 +69,11 @@ class Workspace:
         async with self._starting_lesson:
             self.leave_lesson()
             self._discard_consoles()  # Their commands would interfere with the lesson's setup.
-            self._progress = await start_lesson(self.playground, lesson)
+            self.progress = await start_lesson(self.playground, lesson)
 
     def leave_lesson(self) -> None:
         """Stop following the lesson. The session continues in real time."""
-        self._progress = None
+        self.progress = None
         self.playground.set_clock_owner(None)
         self.playground.session.set_speed(1)
 
@@ -116,10 +116,10 @@ class Workspace:
         )
 
     def _read_lesson(self) -> LessonState | None:
-        if self._progress is None:
+        if self.progress is None:
             return None
-        lesson = self._progress.lesson
-        done = self._progress.done
+        lesson = self.progress.lesson
+        done = self.progress.done
         steps = [
             StepState(
                 text=step.text,
@@ -133,6 +133,6 @@ class Workspace:
             for n, step in enumerate(lesson.steps)
         ]
         offer = None
-        if self._progress.is_overdue:
-            offer = RewindOffer(OVERDUE_NOTICE, self._progress.format_rewind_command())
+        if self.progress.is_overdue:
+            offer = RewindOffer(OVERDUE_NOTICE, self.progress.format_rewind_command())
         return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion, offer)

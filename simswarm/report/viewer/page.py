@@ -96,7 +96,9 @@ class HostPage:
     policy: str
 
 
-def build_host_page(*, title: str, body: str, script: str, style: str) -> HostPage:
+def build_host_page(
+    *, title: str, body: str, script: str, style: str, has_worker: bool = False
+) -> HostPage:
     """Build a page whose own script uses the viewer's `RunView` and `Timeline`.
 
     The page may connect to its own origin, and no other page may frame it.
@@ -106,8 +108,13 @@ def build_host_page(*, title: str, body: str, script: str, style: str) -> HostPa
         body: The HTML of the page's body. It must not contain text from a run.
         script: The JavaScript that runs after the viewer's.
         style: The CSS that applies after the viewer's.
+        has_worker: Whether the page starts a worker from a blob. Such a worker inherits the
+            policy, and may load scripts and WebAssembly from the page's origin.
     """
-    policy = f"{build_content_security_policy(script, style)}; connect-src 'self'"
+    sources = ("'self'", "'wasm-unsafe-eval'") if has_worker else ()
+    policy = f"{build_content_security_policy(script, style, sources)}; connect-src 'self'"
+    if has_worker:
+        policy += "; worker-src blob:"
     html = f"""{render_html_head(title, policy, _read_asset("page.css"), style)}
 <body>
 {body}
@@ -161,9 +168,12 @@ def render_html_head(title: str, policy: str, *styles: str) -> str:
 </head>"""
 
 
-def build_content_security_policy(script: str = "", style: str = "") -> str:
-    """Return a content security policy for the viewer, plus an optional extra script and style."""
-    scripts = " ".join(map(_compute_csp_hash, filter(None, (_read_asset("page.js"), script))))
+def build_content_security_policy(
+    script: str = "", style: str = "", script_sources: Sequence[str] = ()
+) -> str:
+    """Return a content security policy for the viewer, plus optional extra scripts and a style."""
+    hashes = map(_compute_csp_hash, filter(None, (_read_asset("page.js"), script)))
+    scripts = " ".join([*hashes, *script_sources])
     styles = " ".join(map(_compute_csp_hash, filter(None, (_read_asset("page.css"), style))))
     return (
         f"default-src 'none'; script-src {scripts}; style-src {styles}; "

@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 
 from simswarm.play.lessons import Lesson
 from simswarm.play.playground import Playground, load_start_scenario
-from simswarm.play.web import serve_page
 from simswarm.play.web.access import TOKEN_HEADER
+from simswarm.play.web.server import serve_page
 
 TIMEOUT_SECONDS = 120
 SWARM = """\

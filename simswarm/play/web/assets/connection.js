@@ -6,7 +6,7 @@ const POLL_MS = 250;
 const HURRIED_POLL_MS = 40; // just after an action, whose result is expected soon
 const HURRY_MS = 500;
 const RETRY_MS = 1000;
-const UNAUTHORIZED = 401;
+const OK = 200;
 
 const byId = (id) => document.getElementById(id);
 
@@ -24,21 +24,17 @@ class RequestError extends Error {
 }
 
 class Connection {
-  /** `onUpdate(update)` receives each poll's result, and `onFailure(error)` each failure to poll. */
-  constructor(token, { onUpdate, onFailure }) {
-    Object.assign(this, { token, onUpdate, onFailure, known: {}, past: null, hurryUntil: 0, lastAction: Promise.resolve() });
+  /**
+   * `send(path, json)` is the transport, which resolves to the `status` and `result` of a request.
+   * `onUpdate(update)` receives each poll's result, and `onFailure(error)` each failure to poll.
+   */
+  constructor(send, { onUpdate, onFailure }) {
+    Object.assign(this, { send, onUpdate, onFailure, known: {}, past: null, hurryUntil: 0, lastAction: Promise.resolve() });
   }
 
   async request(path, body = {}) {
-    let response, result;
-    try {
-      const headers = { "Content-Type": "application/json", "X-Simswarm-Token": this.token };
-      response = await fetch(`/api/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
-      result = await response.json();
-    } catch {
-      throw new RequestError("the server doesn't respond", null);
-    }
-    if (!response.ok) throw new RequestError(result.message, response.status);
+    const { status, result } = await this.send(`/api/${path}`, JSON.stringify(body));
+    if (status !== OK) throw new RequestError(result.message, status);
     return result;
   }
 

@@ -29,8 +29,10 @@ class Divider {
 }
 
 class PlaygroundPage {
-  constructor(token) {
-    this.connection = new Connection(token, {
+  /** `send` is the transport of `Connection`, and `describeFailure(error)` words its failures. */
+  constructor({ send, describeFailure }) {
+    this.describeFailure = describeFailure;
+    this.connection = new Connection(send, {
       onUpdate: (update) => this.update(update),
       onFailure: (error) => this.showFailure(error),
     });
@@ -120,13 +122,9 @@ class PlaygroundPage {
     byId("replay").control.value = replayed ?? 0;
   }
 
-  showFailure({ status, message }) {
-    const texts = new Map([
-      [null, "The server doesn't respond. If simswarm play has ended, start it again and open the URL that it prints."],
-      [UNAUTHORIZED, "The access token is missing or wrong. Open the whole URL that simswarm play printed, including the part after #."],
-    ]);
+  showFailure(error) {
     this.setConnected(false);
-    this.showBanner("connection", texts.get(status) ?? `The server has refused this page: ${message}.`);
+    this.showBanner("connection", this.describeFailure(error));
   }
 
   /** Enable or disable the controls. The output and the editor stay usable, for copying. */
@@ -141,7 +139,3 @@ class PlaygroundPage {
     setText(byId(id), text || "");
   }
 }
-
-// Opening the URL of a restarted server changes only the fragment, which doesn't load the page.
-addEventListener("hashchange", () => location.reload());
-new PlaygroundPage(location.hash.slice(1)).connection.pollForever();
