@@ -1,0 +1,219 @@
+"""The playground that runs from static files, in a real browser. Its start takes long."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import expect
+
+import simswarm
+from simswarm.play.lessons import load_shipped_lessons
+from tests.browsers import open_chromium
+from tools.site.build import build_playground, measure_download
+from tools.site.hosting import host_directory
+
+pytestmark = pytest.mark.slow
+TIMEOUT_MS = 180_000
+LESSONS_IN_CI = ("swarm-init", "failover", "secrets")
+"""Between them, they use certificates, encryption, conditions, pipes and the clock."""
+TEACHERS_LESSON = """\
+title: Read the notes
+question: What do the notes say?
+steps:
+  - text: Read them.
+    node: node1
+    command: cat notes.txt
+    done_when: {ran: cat, output: Welcome}
+    explanation: They came with the site.
+  - text: Create a swarm.
+    node: node1
+    command: docker swarm init
+    done_when: {ran: swarm init}
+    explanation: It has one node.
+  - text: List its nodes.
+    node: node1
+    command: docker node ls
+    done_when: {ran: node ls, output: Leader}
+    explanation: It leads.
+conclusion: That is all.
+"""
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with open_chromium() as chromium:
+        yield chromium
+
+
+@pytest.fixture(scope="module")
+def site(browser, tmp_path_factory):
+    if shutil.which("npm") is None:
+        end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
+        end("no npm: install Node.js")
+    course = tmp_path_factory.mktemp("course")
+    (course / "notes.yaml").write_text(TEACHERS_LESSON)
+    (course / "files").mkdir()
+    (course / "files/notes.txt").write_text("Welcome\n")
+    target = tmp_path_factory.mktemp("site") / "play"
+    build_playground(target, course)
+    return target
+
+
+@pytest.fixture(scope="module")
+def url(site):
+    with host_directory(site) as address:
+        yield address
+
+
+@pytest.fixture(scope="module")
+def tab(browser, url):
+    """Yield one tab for all tests. A lesson discards the session and the shells before it."""
+    errors = []
+    requested = []
+    with browser.new_context() as context:
+        context.set_default_timeout(TIMEOUT_MS)
+        context.on("request", lambda request: requested.append(request.url))
+        page = context.new_page()
+        page.on("pageerror", lambda error: errors.append(error))
+        page.on("console", lambda line: "Traceback" in line.text and errors.append(line.text))
+        page.goto(f"{url}?lesson=notes")
+        assert page.locator("#loading progress").is_visible()
+        page.locator(".lesson-steps, #connection:visible").wait_for()
+        assert page.locator("#connection").text_content() == ""
+        assert page.locator("#guide h2").text_content() == "Read the notes"
+        yield page
+    assert errors == []
+    assert f"{url}python.zip" in requested, "the worker's requests are observed"
+    assert [name for name in requested if not name.startswith((url, "blob:"))] == []
+
+
+def button(tab, name):
+    return tab.get_by_role("button", name=name, exact=True)
+
+
+def screen(tab):
+    return tab.locator(".console:visible [role=log]")
+
+
+def start_lesson(tab, title):
+    if tab.locator(".lesson-steps").is_visible():
+        button(tab, "All lessons").click()
+    tab.locator(".catalogue button").filter(has_text=title).click()
+    button(tab, "Start lesson").click()
+    tab.locator(".lesson-steps").wait_for()
+
+
+def do_step(tab):
+    done = tab.locator(".lesson-steps .done")
+    count = done.count()
+    if tab.locator(".current .try").is_visible():
+        tab.click(".current .try")
+        tab.keyboard.press("Enter")
+    else:
+        button(tab, "100×").click()
+    done.nth(count).wait_for()
+
+
+def enter(tab, line):
+    prompt = tab.locator(".console:visible textarea")
+    prompt.fill(line)
+    prompt.press("Enter")
+
+
+def expect_output(tab, text):
+    expect(screen(tab)).to_contain_text(text, timeout=TIMEOUT_MS)
+
+
+def check_native_replay(tab):
+    with tab.expect_download() as download:
+        button(tab, "Save session").click()
+    recording = Path(download.value.path()).read_text()
+    (digest,) = re.findall(r"(?m)^x-digest: ['\"]?([^'\"\s]+)", recording)
+    assert simswarm.run(recording).digest == digest
+
+
+@pytest.mark.parametrize(
+    "lesson",
+    [
+        pytest.param(
+            lesson, id=lesson.name, marks=() if lesson.name in LESSONS_IN_CI else pytest.mark.soak
+        )
+        for lesson in load_shipped_lessons()
+    ],
+)
+def test_a_lesson_completes_and_its_session_replays_natively(tab, lesson):
+    start_lesson(tab, lesson.title)
+    while not tab.locator(".conclusion").is_visible():
+        do_step(tab)
+    check_native_replay(tab)
+
+
+def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
+    start_lesson(tab, "Read the notes")
+    cases = {
+        "docker node ls 2>/dev/null; echo status=$?": "status=1",
+        "ssh nowhere; echo status=$?": "status=255",
+        "for n in 2 3; do\necho on-$(ssh node$n hostname)\ndone": "on-node2\non-node3",
+        "echo 'hostname; sleep 600' > a.sh; echo child-$(bash a.sh)": "child-node1",
+        "date +year-%Y": "year-20",
+        "date +%N": "not available in the browser: date +%N",
+    }
+    for line, output in cases.items():
+        enter(tab, line)
+        expect_output(tab, output)
+    for line, output in {"watch hostname": "Every 2s", "watch 'hostname | cat'": "alone"}.items():
+        button(tab, "1×").click()
+        enter(tab, f"clear\n{line}")
+        expect_output(tab, output)
+        tab.click("#stop")
+        expect_output(tab, "[exit 130]")
+
+
+def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):
+    start_lesson(tab, "Read the notes")
+    do_step(tab)
+    do_step(tab)
+    enter(tab, "echo kept-$((6 * 7)) | tee mine.txt")
+    while "kept-42" not in tab.evaluate("Object.values(sessionStorage).join()"):
+        tab.wait_for_timeout(100)
+    tab.reload()
+    expect_output(tab, "the session was replayed")
+    expect_output(tab, "kept-42")
+    assert tab.locator(".lesson-steps .done").count() == 2
+    do_step(tab)
+    enter(tab, "rev mine.txt")
+    expect_output(tab, "24-tpek")
+    check_native_replay(tab)
+
+
+def test_the_policy_keeps_the_page_and_its_worker_from_other_origins(tab, url):
+    other_origin = url.replace("127.0.0.1", "localhost")
+    attempt = "url => fetch(url, {mode: 'no-cors'}).then(() => 'fetched', () => 'blocked')"
+    (worker,) = tab.workers
+    for context in (tab, worker):
+        assert context.evaluate(attempt, url) == "fetched"
+        assert context.evaluate(attempt, other_origin) == "blocked"
+
+
+def test_the_download_is_at_most_20_megabytes(site):
+    assert measure_download(site) <= 20_000_000
+
+
+def test_a_browser_without_webassembly_gets_a_message(browser, url):
+    with browser.new_page() as page:
+        page.add_init_script("delete globalThis.WebAssembly")
+        page.goto(url)
+        expect(page.locator("#connection")).to_contain_text("This browser can't run")
+
+
+@pytest.mark.soak
+def test_an_unknown_lesson_leads_to_the_catalogue(browser, url):
+    with browser.new_page() as page:
+        page.goto(f"{url}?lesson=nothing")
+        message = "There is no lesson 'nothing'. The lessons are: notes, swarm-init"
+        expect(page.locator("#notice")).to_contain_text(message, timeout=TIMEOUT_MS)
+        expect(page.locator(".catalogue")).to_be_visible(timeout=TIMEOUT_MS)

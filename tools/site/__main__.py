@@ -1,0 +1,28 @@
+"""Build the playground that needs no server: python -m tools.site [--lessons DIR]."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+
+from simswarm.swarm.base.errors import SimswarmError
+from tools.site.build import ROOT, build_playground, measure_download
+from tools.site.downloads import BuildError
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m tools.site", description=__doc__)
+    parser.add_argument("--lessons", type=Path, help="a directory with NAME.yaml and files/")
+    parser.add_argument("--out", type=Path, default=ROOT / "build/site/play")
+    arguments = parser.parse_args()
+    try:
+        build_playground(arguments.out, arguments.lessons)
+    except (BuildError, SimswarmError) as error:
+        sys.exit(f"error: {error}")
+    size = measure_download(arguments.out)
+    print(f"wrote {arguments.out / 'index.html'} ({size / 1e6:.1f} MB compressed)")
+
+
+if __name__ == "__main__":
+    main()

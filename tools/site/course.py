@@ -1,0 +1,41 @@
+"""Check the lessons and files of a site when it is built, so that no browser has to."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from simswarm.files.yamltext import Document
+from simswarm.play.course_files import copy_directory
+from simswarm.play.lessons.loading import SHIPPED_DIRECTORY, load_lesson
+from simswarm.scenario.text.files import read_text
+from tools.site.downloads import BuildError
+
+
+def encode_course(directory: Path | None) -> bytes:
+    """Return the JSON of the browser's `Course`, with a teacher's lessons before the shipped ones.
+
+    Args:
+        directory: A teacher's directory, with lesson files and an optional subdirectory `files`.
+            Its lessons replace shipped lessons of the same name.
+
+    Raises:
+        BuildError: The directory has neither lessons nor files.
+        ScenarioError: A lesson is invalid, or the files are too large.
+    """
+    paths: list[Path] = []
+    files: dict[str, bytes] = {}
+    if directory is not None:
+        paths = sorted([*directory.glob("*.yaml"), *directory.glob("*.yml")])
+        if (directory / "files").is_dir():
+            copied = copy_directory(directory / "files")
+            files = {path: copied.read(path) for path in copied.list_files()}
+        if not paths and not files:
+            raise BuildError(f"expected NAME.yaml or files/ in '{directory}', found neither")
+    lessons: dict[str, dict[str, Any]] = {}
+    for path in [*paths, *sorted(SHIPPED_DIRECTORY.glob("*.yaml"))]:
+        name = load_lesson(str(path)).name
+        lessons.setdefault(name, {"name": name, **Document(*read_text(path)).data})
+    return msgspec.json.encode({"lessons": list(lessons.values()), "files": files})

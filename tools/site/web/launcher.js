@@ -1,0 +1,118 @@
+// Starts the static page, whose requests go to Python in a Web Worker (worker.js).
+// The build appends this script to those of `simswarm play`, and defines DOWNLOAD_SIZES.
+
+const KEEP_INTERVAL_MS = 1000;
+const SESSION_KEY = `simswarm:${location.pathname}${location.search}`;
+const UNSUPPORTED = "This browser can't run the playground, which needs WebAssembly and Web Workers. " +
+  "Use a current version of Chrome or Edge, or install simswarm and run simswarm play.";
+
+/** Calls the functions of worker.js. */
+class WorkerClient {
+  /** `onProgress({ text, share })` follows the start; `share` is null if it is unknown. */
+  constructor(onProgress) {
+    this.calls = new Map();
+    this.callCount = 0;
+    // Only a worker from a blob inherits the page's Content-Security-Policy.
+    const source = `import(${JSON.stringify(new URL("worker.js", location.href))}).catch(reportError);`;
+    this.worker = new Worker(URL.createObjectURL(new Blob([source], { type: "text/javascript" })), { type: "module" });
+    this.listening = new Promise((resolve, reject) => {
+      this.worker.onerror = (event) => reject(new Error(event.message ?? "the worker can't be started"));
+      this.worker.onmessage = ({ data }) => {
+        if (data.type === "listening") resolve();
+        else if (data.type === "progress") onProgress(data);
+        else this.settle(data);
+      };
+    });
+  }
+
+  async call(name, ...values) {
+    await this.listening;
+    const id = ++this.callCount;
+    this.worker.postMessage({ id, name, values });
+    return new Promise((resolve, reject) => this.calls.set(id, { resolve, reject }));
+  }
+
+  settle({ id, value, error }) {
+    const { resolve, reject } = this.calls.get(id);
+    this.calls.delete(id);
+    if (error === undefined) resolve(value);
+    else reject(new RequestError(error, null));
+  }
+}
+
+/** Add a banner below the toolbar, and return it. */
+function addBanner(id, ...content) {
+  const banner = html("p", { class: "banner", id }, ...content);
+  byId("connection").before(banner);
+  return banner;
+}
+
+function addNotice(text) {
+  const close = html("button", { class: "button", onclick: () => banner.remove() }, "Close");
+  const banner = addBanner("notice", `${text} `, close);
+}
+
+/** Return the session that this tab had before a reload, or "". */
+function readKeptSession() {
+  try {
+    return sessionStorage.getItem(SESSION_KEY) ?? "";
+  } catch {
+    return ""; // `keepSession` reports that storage is disabled
+  }
+}
+
+/** Store the session whenever it has changed, because a reload ends the worker without warning. */
+async function keepSession(client) {
+  try {
+    for (;;) {
+      const snapshot = await client.call("takeSnapshot");
+      if (snapshot) sessionStorage.setItem(SESSION_KEY, snapshot);
+      await new Promise((resolve) => setTimeout(resolve, KEEP_INTERVAL_MS));
+    }
+  } catch (error) {
+    addNotice(`From now on, a reload loses your changes, so use Save session. The reason: ${error.message}`);
+  }
+}
+
+/** Return the reason why this page can't run, or null. */
+function findObstacle() {
+  if (location.protocol === "file:") return "The playground needs a web server. Run python -m http.server in its directory, and open the URL that it prints.";
+  return typeof WebAssembly === "object" && typeof Worker === "function" ? null : UNSUPPORTED;
+}
+
+async function launch() {
+  let client;
+  const page = new PlaygroundPage({
+    async send(path, body) {
+      const [status, json] = await client.call("answer", path, body);
+      return { status, result: JSON.parse(json) };
+    },
+    describeFailure: ({ message }) => `The simulation has failed: ${message}. Reload the page to continue.`,
+  });
+  const obstacle = findObstacle();
+  if (obstacle) return page.showBanner("connection", obstacle);
+
+  const stage = html("span", {}, "Downloading the simulator");
+  const bar = html("progress", { max: 1, "aria-label": "progress of the start" });
+  const loading = html("p", { id: "loading", class: "group", role: "status" }, bar, stage, html("a", { href: "licenses.txt" }, "Licenses"));
+  Object.assign(loading.style, { justifyContent: "center", marginTop: "30vh" });
+  byId("playground").before(loading);
+  try {
+    client = new WorkerClient(({ text, share }) => {
+      setText(stage, text);
+      if (share === null) bar.removeAttribute("value");
+      else bar.value = share;
+    });
+    const lesson = new URLSearchParams(location.search).get("lesson") ?? "";
+    const notice = await client.call("start", DOWNLOAD_SIZES, lesson, readKeptSession());
+    if (notice) addNotice(notice);
+  } catch (error) {
+    return page.showBanner("connection", `The playground can't start: ${error.message}. Reload the page, or use a current version of Chrome or Edge.`);
+  } finally {
+    loading.remove();
+  }
+  page.connection.pollForever();
+  keepSession(client);
+}
+
+launch();
