@@ -23,7 +23,7 @@ TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
 SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 
 .PHONY: demo play test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
-  figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
+  site figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
@@ -81,6 +81,11 @@ docs: $(VENV)/.test
 	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs . build/docs
 	$(BIN)/python -m tools.gallery build/docs
 	cp build/docs/README.html build/docs/index.html
+
+# The documentation, and the playground that needs no server in build/site/play. Needs Node.js.
+# Add your own lessons and files: make site LESSONS=DIR
+site: docs
+	$(BIN)/python -m tools.site $(if $(LESSONS),--lessons "$(LESSONS)")
 
 # Branch coverage (setup.cfg sets the minimum) and mutation testing of Raft, with its own tests only.
 coverage: $(VENV)/.test

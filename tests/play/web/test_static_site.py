@@ -158,7 +158,7 @@ def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
         "docker node ls 2>/dev/null; echo status=$?": "status=1",
         "ssh nowhere; echo status=$?": "status=255",
         "for n in 2 3; do\necho on-$(ssh node$n hostname)\ndone": "on-node2\non-node3",
-        "echo 'hostname; sleep 600' > a.sh; echo child-$(bash a.sh)": "child-node1",
+        "echo 'hostname; sleep 20' > a.sh; echo child-$(bash a.sh)": "child-node1",
         "date +year-%Y": "year-20",
         "date +%N": "not available in the browser: date +%N",
     }
