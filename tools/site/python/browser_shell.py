@@ -173,6 +173,8 @@ class BrowserShell(Shell):
             status = INTERRUPTED
         output = streams.output.decode(errors="replace")
         errors = streams.errors.decode(errors="replace")
+        if output.encode() != streams.output:
+            errors += f"{_LIMIT.format('binary output')}\n"
         if name == "__advance":
             printing = f"printf %s {shlex.quote(errors)} >&2; " if errors else ""
             self._outcomes[request.argv[0]] = f"{printing}__status={status}"
