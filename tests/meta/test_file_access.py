@@ -60,7 +60,7 @@ OTHER_WRITERS = {
         {"mkdir", "rmdir", "shutil.rmtree"},
         "creates a swarm's folder, which must be new, and deletes it",
     ),
-    "play/shell.py": ({"mkdir"}, "creates directories in an in-memory file system"),
+    "play/native_shell.py": ({"mkdir"}, "creates directories in an in-memory file system"),
 }
 """Module → the calls that it may make, and the reason."""
 
