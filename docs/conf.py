@@ -34,6 +34,7 @@ include_patterns = [
     "tools/README.md",
     "tools/benchmarks/README.md",
     "tools/fuzz/README.md",
+    "tools/site/README.md",
     "tools/tla/README.md",
     "tests/oracles/README.md",
 ]
@@ -105,6 +106,7 @@ SIDEBAR = {
         "tools/README",
         "tools/benchmarks/README",
         "tools/fuzz/README",
+        "tools/site/README",
         "tests/oracles/README",
         "tools/tla/README",
         "CHANGELOG",
