@@ -158,9 +158,11 @@ def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
         "docker node ls 2>/dev/null; echo status=$?": "status=1",
         "docker swarm init >/dev/null; docker node ls -q | xargs docker node inspect": "Spec",
         "ssh nowhere; echo status=$?": "status=255",
+        "name=$(docker node inspect node9)": "node9 not found",
+        "watch": "usage: watch",
         "for n in 2 3; do\necho on-$(ssh node$n hostname)\ndone": "on-node3",
         "echo 'hostname; sleep 20' > a.sh; echo child-$(bash a.sh)": "child-node1",
-        "head -c 99 /dev/urandom | docker secret create key -": "binary data on stdin",
+        r"printf '\xff' | docker secret create key -": "binary data on stdin",
         "date +year-%Y": "year-20",
         "date +%N": "not available in the browser: date +%N",
     }
@@ -173,6 +175,16 @@ def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
         expect_output(tab, output)
         tab.click("#stop")
         expect_output(tab, "[exit 130]")
+
+
+def test_a_rotation_of_the_root_certificate_replays_natively(tab):
+    start_lesson(tab, "Read the notes")
+    enter(tab, "docker swarm init; token=$(docker swarm join-token -q worker)")
+    enter(tab, "ssh node2 docker swarm join --token $token node1:2377")
+    enter(tab, "old=$(docker swarm ca); docker swarm ca --rotate --detach; sleep 20")
+    enter(tab, '[ "$old" != "$(docker swarm ca)" ]; echo rotation-$?')
+    expect_output(tab, "rotation-0")
+    check_native_replay(tab)
 
 
 def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):

@@ -57,6 +57,7 @@ __return() { return $1; }
 _NOT_WRAPPED = ("watch", "__plan_watch")
 """`watch` is a function already, and as a function, its planner's output would be displayed."""
 _CAPTURES_OUTPUT = re.compile(r"[|>`]|[$<]\(|\b(ssh|source|bash|sh)\b")
+_REDIRECTS_ERRORS = re.compile(r"2>|&>|\|&")
 _SIMPLE_BUILTINS = ("echo", "printf", "true", ":", "[", "break", "sudo")
 _HELD_OUTPUT = (
     "in the browser, this line prints only when it ends; to follow a command, run it alone\n"
@@ -126,7 +127,7 @@ class _Streams:
 
     async def _read(self) -> bytes:
         if "\N{REPLACEMENT CHARACTER}" in self._input:
-            raise CommandError(_LIMIT.format("binary data on stdin (use a file, or base64)"))
+            raise CommandError(_LIMIT.format("binary data on stdin"))
         return self._input.encode()
 
     async def _write(self, data: bytes) -> None:
@@ -148,7 +149,9 @@ class BrowserShell(Shell):
         """For each relay, the shell code that prints its latest errors and sets its status."""
         self._variables: dict[str, str] = {"PWD": HOME}
         self._has_functions = False
-        self._write: Callable[[str], None] = lambda text: None
+        self._display: Callable[[str], None] = lambda text: None
+        self._unseen_errors: list[str] = []
+        """The errors of the script's commands that haven't been displayed."""
         names = to_js([*self._names, "__new_call", "__advance", "__outcome"])
         options = _build_options(HOME, {"HOME": HOME})
         self._bash = libraries.createBash(root, options, names, create_proxy(self._call_builtin))
@@ -159,6 +162,10 @@ class BrowserShell(Shell):
 
     def set_visible(self, name: str, *, is_visible: bool) -> None:
         """Do nothing: here, a command's function always comes before a file in `$PATH`."""
+
+    def _write(self, text: str) -> None:
+        self._unseen_errors = [error for error in self._unseen_errors if error.strip() not in text]
+        self._display(text)
 
     async def _call_builtin(self, name: str, json: str) -> Any:
         """Run a custom command, and return its output and the message with which it fails."""
@@ -175,6 +182,8 @@ class BrowserShell(Shell):
         errors = streams.errors.decode(errors="replace")
         if output.encode() != streams.output:
             errors += f"{_LIMIT.format('binary output')}\n"
+        if errors:
+            self._unseen_errors.append(errors)
         if name == "__advance":
             printing = f"printf %s {shlex.quote(errors)} >&2; " if errors else ""
             self._outcomes[request.argv[0]] = f"{printing}__status={status}"
@@ -203,7 +212,8 @@ class BrowserShell(Shell):
     ) -> ShellResult:
         prefix = f"__return {previous_status} && :; " if previous_status else ""
         self._is_cancelled = False
-        self._write = write
+        self._display = write
+        self._unseen_errors = []
         self._bash.clearCancel()
         try:
             if self._can_stream(script):
@@ -211,6 +221,8 @@ class BrowserShell(Shell):
             else:
                 may_be_endless = is_live or re.search(r"\b(watch|while)\b", script) is not None
                 status = await self._run_to_end(prefix + script, may_be_endless=may_be_endless)
+            if _REDIRECTS_ERRORS.search(script) is None:
+                write("".join(self._unseen_errors))  # This build drops the errors within `$(…)`.
             return ShellResult(status, None)
         except JsException as error:
             return ShellResult(FAILURE, error.message)

@@ -5,6 +5,14 @@ import { parse } from "./lib/@marcbachmann/cel-js/lib/index.js";
 import { chacha20poly1305 } from "./lib/@noble/ciphers/chacha.js";
 import { p256 } from "./lib/@noble/curves/nist.js";
 
+const ERROR_MESSAGES = {
+  EEXIST: "File exists",
+  EISDIR: "Is a directory",
+  ENOENT: "No such file or directory",
+  ENOTDIR: "Not a directory",
+  ENOTEMPTY: "Directory not empty",
+};
+
 export function createLibraries(pyodide) {
   return { p256, chacha20poly1305, parseCel: parse, createBash: (...values) => createBash(pyodide, ...values) };
 }
@@ -50,7 +58,7 @@ function createHostFiles({ FS, PATH, ERRNO_CODES }, root) {
       return operation(root + PATH.normalize(`/${path}`), ...values);
     } catch ({ errno }) {
       const code = Object.keys(ERRNO_CODES).find((name) => ERRNO_CODES[name] === errno) ?? "EIO";
-      throw Object.assign(new Error(code), { code });
+      throw Object.assign(new Error(ERROR_MESSAGES[code] ?? code), { code });
     }
   };
   return Object.fromEntries(Object.entries(operations).map(([name, operation]) => [name, confine(operation)]));
