@@ -74,13 +74,13 @@ lint: $(VENV)/.test
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
 
-# Regenerate the pictures and the command reference, then build the site and its gallery in build/docs.
+# Regenerate the pictures and the command reference, then build the site and its gallery in build/site.
 docs: $(VENV)/.test
 	$(BIN)/python -m tools.pictures
 	$(BIN)/python -m tools.command_reference
-	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs . build/docs
-	$(BIN)/python -m tools.gallery build/docs
-	cp build/docs/README.html build/docs/index.html
+	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs --doctree-dir build/doctrees . build/site
+	$(BIN)/python -m tools.gallery build/site
+	cp build/site/README.html build/site/index.html
 
 # The documentation, and the playground that needs no server in build/site/play. Needs Node.js.
 # Add your own lessons and files: make site LESSONS=DIR

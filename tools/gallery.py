@@ -1,8 +1,8 @@
-"""Writes a viewer page for each shipped lesson and incident into the documentation site.
+"""Writes a viewer page for each shipped demo into the documentation site.
 
-    python -m tools.gallery build/docs
+    python -m tools.gallery build/site
 
-`docs/gallery.md` lists the scenarios. On the site, `docs/conf.py` links that list to these pages.
+`docs/gallery.md` lists the scenarios. On the site, `docs/navigation.py` links them to these pages.
 """
 
 from __future__ import annotations
@@ -13,24 +13,39 @@ from pathlib import Path
 import simswarm
 from simswarm.cli.show import format_run_command
 from simswarm.scenario.shipped import list_shipped_scenarios
+from simswarm.swarm.base.time import SECOND
 
 SCENARIO_FOLDERS = ("teaching", "incidents")
+ABOUT_THE_INITIAL_DEPLOY = ("missing-bind-folder", "placement", "wrong-constraint")
+"""The demos whose outcome is already visible at their first event."""
 
 
 def list_gallery_scenarios() -> dict[str, Path]:
-    """Return the paths of the shipped lessons and incidents by name."""
+    """Return the paths of the shipped demos by name."""
     shipped = list_shipped_scenarios()
     return {name: path for name, path in shipped.items() if path.parent.name in SCENARIO_FOLDERS}
 
 
+def find_opening_time(run: simswarm.Run) -> float:
+    """Return the time in seconds at which a demo poses its question.
+
+    That is the first scenario event after the start, or the start if there is no such event or the
+    question is about the initial deploy.
+    """
+    if run.scenario.name in ABOUT_THE_INITIAL_DEPLOY:
+        return 0
+    events = (record.t_ns for record in run.trace if record.kind == "event" and record.t_ns > 0)
+    return next(events, 0) / SECOND
+
+
 def write_gallery(site: Path) -> None:
-    """Simulate each lesson and incident, and save its page as `docs/gallery/NAME.html`."""
+    """Simulate each demo, and save its page as `docs/gallery/NAME.html`."""
     folder = site / "docs" / "gallery"
     for name, path in list_gallery_scenarios().items():
         run = simswarm.run(path)
         # By default, the page would tell the reader to replay a bundle that only this process has.
         run.command = format_run_command(name, "--seed", run.seed)
-        run.view().save(folder / f"{name}.html")
+        run.view(at=find_opening_time(run), predict=True).save(folder / f"{name}.html")
 
 
 def main() -> None:

@@ -25,12 +25,24 @@ from simswarm.cli.app import run as command
 from simswarm.files.userfiles import replace_atomically
 from simswarm.play.lessons import load_lesson
 from tests.play.web.served import served_page, wait_until
+from tools.gallery import find_opening_time
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
 EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py|sh))\n.*?)^```", re.MULTILINE | re.DOTALL)
+PICTURED_DEMOS = (
+    "leader-crash",
+    "partition",
+    "rolling-update",
+    "zone-outage",
+    "cut-off-worker",
+    "out-of-memory-cascade",
+)
+"""The demos at the top of `docs/gallery.md`."""
+DEMO_DELAY = 3  # seconds after the question: the fault is visible, but not yet the outcome
+DEMO_HEIGHT = 390  # pixels, the same for all pictures because they form a grid
 
 
 def write_examples(page: Path, folder: Path) -> None:
@@ -47,14 +59,26 @@ def render(figure: Figure) -> bytes:
     return png.getvalue()
 
 
-def screenshot(page: Path, browser: str, part: str = "") -> bytes:
+def screenshot(page: Path, browser: str, part: str = "", height: int = 690) -> bytes:
     """Return a PNG of an HTML file, or of the `part` that a CSS selector names, in this browser."""
     with sync_playwright() as playwright:
         chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
-        tab = chromium.new_page(viewport={"width": 1200, "height": 690})
+        tab = chromium.new_page(viewport={"width": 1200, "height": height})
         tab.set_default_timeout(120_000)
         tab.goto(page.resolve().as_uri())
         return tab.locator(part).screenshot() if part else tab.screenshot()
+
+
+def screenshot_demo(name: str, browser: str) -> bytes:
+    """Return a PNG of a demo's cluster. The demo's page is saved in the current directory."""
+    run = simswarm.run(name)
+    page = run.view(at=find_opening_time(run) + DEMO_DELAY, predict=True)
+    # In a tall window, no node is scrolled out of sight.
+    png = screenshot(page.save(Path(f"{name}.html")), browser, ".stage", height=1000)
+    stage = Image.open(BytesIO(png))
+    cropped = BytesIO()
+    stage.crop((0, 0, stage.width, DEMO_HEIGHT)).save(cropped, "png")
+    return cropped.getvalue()
 
 
 def screenshot_playground(browser: str) -> bytes:
@@ -98,16 +122,15 @@ def main() -> None:
         save(render(by_managers.figure), "election-by-managers.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
-            print(
-                "playground.png, viewer.png and calls.png are kept as they are: "
-                "install chromium to draw them"
-            )
+            print("the screenshots are kept as they are: install chromium to draw them")
             return
         page = simswarm.run("outage.yaml").view(at="45s").save(Path("outage.html"))
         save(screenshot(page, browser), "viewer.png")
         page = simswarm.run("shop.yaml").view(at="20s").save(Path("shop.html"))
         save(screenshot(page, browser, ".calls"), "calls.png")
         save(screenshot_playground(browser), "playground.png")
+        for name in PICTURED_DEMOS:
+            save(screenshot_demo(name, browser), f"gallery-{name}.png")
 
 
 if __name__ == "__main__":

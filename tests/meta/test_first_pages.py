@@ -131,6 +131,11 @@ def test_the_exercise_of_the_teaching_guide_can_be_solved(tmp_path, monkeypatch)
     assert run(["run", "exercise.yaml", "--set", "stack=./alice.yml"]) == 0
 
 
+def test_the_readme_has_at_most_750_words_outside_its_examples():
+    prose = "".join((ROOT / "README.md").read_text().split("```")[::2])
+    assert len(prose.split()) <= 750
+
+
 def test_the_index_or_the_api_overview_links_to_every_page():
     linked = {
         (index.parent / target).resolve()
@@ -147,10 +152,11 @@ def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeyp
     monkeypatch.setenv("PATH", "")
     monkeypatch.setattr("sys.argv", ["pictures"])
     kept = [tmp_path / "viewer.png", tmp_path / "calls.png", tmp_path / "playground.png"]
+    kept += [tmp_path / f"gallery-{name}.png" for name in pictures.PICTURED_DEMOS]
     for path in kept:
         path.write_bytes(b"committed")
     pictures.main()
-    assert [path.read_bytes() for path in kept] == [b"committed"] * 3
-    assert "viewer.png and calls.png are kept" in capsys.readouterr().out
+    assert {path.read_bytes() for path in kept} == {b"committed"}
+    assert "the screenshots are kept" in capsys.readouterr().out
     committed = {path.name for path in (DOCS / "pictures").iterdir()}
     assert {path.name for path in tmp_path.iterdir()} == committed

@@ -1,0 +1,79 @@
+"""The front page and the API pages work both in the repository and on the published site."""
+
+from __future__ import annotations
+
+import ast
+import re
+import subprocess
+import sys
+
+import pytest
+import yaml
+
+from tools.pictures import ROOT
+
+API_PAGES = sorted((ROOT / "docs/reference/api").glob("*.md"))
+LINKED_NAME = re.compile(r"^- \[`(\w+)`\]\((\S+)\)$", re.MULTILINE)
+GUIDES = re.findall(
+    r"^\| \*\*\[[^]]+\]\((\S+)\.md\)", (ROOT / "docs/README.md").read_text(), re.MULTILINE
+)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    """Build the front page, the guides and one API page."""
+    directory = tmp_path_factory.mktemp("site")
+    sphinx = [sys.executable, "-m", "sphinx", "--quiet", "--conf-dir", ROOT / "docs"]
+    pages = "include_patterns=README.md,docs/how-to/*.md,docs/reference/api/store.md"
+    subprocess.run([*sphinx, "--define", pages, ROOT, directory], check=True, capture_output=True)
+    return directory
+
+
+def test_every_relative_link_of_the_readme_has_a_target_in_the_repository():
+    targets = re.findall(r'(?:\]\(|href=")(?!https:)([^)"#]+)', (ROOT / "README.md").read_text())
+    assert targets
+    assert [target for target in targets if not (ROOT / target).exists()] == []
+
+
+@pytest.mark.slow
+def test_the_front_page_leads_with_the_playground_and_the_five_guides(site):
+    article = (site / "README.html").read_text().partition("<article")[2]
+    links = re.findall(r'href="([^"#]+)"', article)
+    assert len(GUIDES) == 5
+    assert links[:6] == ["play/index.html", *(f"docs/{guide}.html" for guide in GUIDES)]
+
+
+@pytest.mark.slow
+def test_the_sidebar_shows_the_five_guides_and_folds_the_others(site):
+    html = (site / "README.html").read_text()
+    entries = re.findall(r'class="toctree-l(\d)[^>]*><a [^>]*href="docs/(\S+)\.html"', html)
+    assert [page for level, page in entries if level == "1"] == GUIDES
+    assert entries.count(("2", "how-to/playground")) == 1
+
+
+@pytest.mark.parametrize("page", API_PAGES, ids=lambda page: page.stem)
+def test_in_the_repository_an_api_page_links_each_name_to_its_definition(page):
+    assert "```{" not in page.read_text(), "the repository shows a directive as code"
+    entries = LINKED_NAME.findall(page.read_text())
+    assert entries
+    for name, file in entries:
+        statements = ast.parse((page.parent / file).read_text()).body
+        assert name in [getattr(statement, "name", None) for statement in statements], file
+
+
+@pytest.mark.slow
+def test_on_the_site_an_api_page_shows_the_docstrings(site):
+    html = (site / "docs/reference/api/store.html").read_text()
+    assert 'id="simswarm.store.Store.find"' in html  # a method, which the page doesn't list
+    assert 'id="simswarm.store.Selector"' in html
+    assert "source files" not in html
+
+
+def test_only_the_job_that_runs_no_commands_may_publish_the_site():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/pages.yml").read_text())
+    build = workflow["jobs"]["build"]
+    assert workflow["permissions"] == {"contents": "read"}
+    assert "permissions" not in build
+    assert build["steps"][-2] == {"run": "make site"}
+    assert build["steps"][-1]["with"] == {"path": "build/site"}
+    assert not any("run" in step for step in workflow["jobs"]["deploy"]["steps"])
