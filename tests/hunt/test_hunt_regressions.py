@@ -277,6 +277,34 @@ FOUND: dict[str, Plan] = {
             Late(682, 500, "leader", 200),
         ),
     ),
+    "a leader accepted a write before the overdue tick that deposed it": Plan(
+        seed=664665226,
+        tick=20,
+        election_ticks=7,
+        fault_phase=495,
+        think=150,
+        reads="lease",
+        faults=(Late(50, 1000, "m3", 10), Isolate(280, 400, "leader")),
+    ),
+    "a removed leader campaigned forever, and took the only vote that its successor needed": Plan(
+        seed=1180543280,
+        tick=20,
+        election_ticks=7,
+        heartbeat_ticks=2,
+        network="slow",
+        inflight=1,
+        fault_phase=280,
+        clients=1,
+        retry=False,
+        spares=2,
+        reads="lease",
+        faults=(
+            Change(4, "remove", "m1"),
+            Link(4, 500, "any", "m3", drop=("AppendEntries",)),
+            Campaign(144, "m1"),
+            Campaign(180, "m3"),
+        ),
+    ),
 }
 
 

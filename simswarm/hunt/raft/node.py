@@ -210,6 +210,8 @@ class HuntNode:
 
     def on_call(self, call: Call) -> None:
         """Propose a client's command, or redirect the client to the leader."""
+        if self.raw.raft.uses_leases:
+            self.consensus.run_overdue_tick()
         data = frame_to_entry_data(call.frame)
         command = decode_command(data)
         if command.op == GET:

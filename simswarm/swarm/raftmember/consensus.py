@@ -264,7 +264,7 @@ class Consensus:
         self.raw.tick()
         self.ticks_without_leader = 0 if self.raw.raft.leader else self.ticks_without_leader + 1
 
-    def _run_overdue_tick(self) -> None:
+    def run_overdue_tick(self) -> None:
         """Advance Raft's clock at once if its timer is late, as after a pause of the process.
 
         With lease reads this must happen before anything else. Otherwise a leader would miss that
@@ -304,7 +304,7 @@ class Consensus:
     def _accept_sender(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
         """Return True if the sender is a member, or may be a new member that is not known yet."""
         if self._leases:
-            self._run_overdue_tick()
+            self.run_overdue_tick()
         group = self.group
         peer = message.source
         known = group.find_id_by_address(source)
@@ -416,7 +416,7 @@ class Consensus:
         Return False if no leader is known.
         """
         if self._leases:
-            self._run_overdue_tick()
+            self.run_overdue_tick()
         return self.raw.read_index(request)
 
     def shutdown(self) -> None:
@@ -438,7 +438,7 @@ class Consensus:
             return
         self._processing = True
         if self._leases:
-            self._run_overdue_tick()
+            self.run_overdue_tick()
         raw = self.raw
         raft = self.raw.raft
         had_ready = False
@@ -471,8 +471,9 @@ class Consensus:
             return not raft.is_voter
         if raft.ticks >= _REMOVED_LEADER_TIMEOUTS * raft.config.election_ticks:
             return False
-        return raft.role is not Role.FOLLOWER or (
-            self._is_removal_unconfirmed and raft.commit < raft.last_index
+        # Once another member has applied the removal, further campaigns would only disrupt it.
+        return self._is_removal_unconfirmed and (
+            raft.role is not Role.FOLLOWER or raft.commit < raft.last_index
         )
 
     def _resume_deferred_disk_work(self) -> None:
