@@ -216,9 +216,9 @@ async def _save(invocation: Invocation, name: str) -> None:
     source = session.runner.scenario.cluster.strategy.source
     arguments = f"{name} --strategy {shlex.quote(source)}" if source else name
     invocation.front_end.notify(
-        f"Replay the session with `simswarm run {arguments}`, or continue it with "
-        f"`simswarm play {arguments}`. Secrets and secret variables are saved as fingerprints, "
-        "but configs and the rest of docker command lines are saved as typed."
+        f"Where simswarm is installed, replay the session with `simswarm run {arguments}`, or "
+        f"continue it with `simswarm play {arguments}`. Secrets and secret variables are saved as "
+        "fingerprints, but configs and the rest of docker command lines are saved as typed."
     )
     if is_too_large(recording):
         invocation.front_end.notify(f"Warning: {name} is too large to load; save shorter sessions.")

@@ -101,7 +101,7 @@ def screen(tab):
 
 def start_lesson(tab, title):
     if tab.locator(".lesson-steps").is_visible():
-        button(tab, "All lessons").click()
+        button(tab, "Leave the lesson").click()
     tab.locator(".catalogue button").filter(has_text=title).click()
     button(tab, "Start lesson").click()
     tab.locator(".lesson-steps").wait_for()

@@ -61,7 +61,7 @@ class Guide {
     const { title, question } = this.catalogue[position];
     const next = this.catalogue[position + 1];
     updateChildren(this.heading, html("h2", {}, title),
-      html("button", { class: "link", onclick: () => this.choose(null) }, "All lessons"),
+      html("button", { class: "link", onclick: () => this.choose(null) }, "Leave the lesson"),
       html("progress", { max: steps.length, value: done, "aria-label": "done steps" }),
       html("span", { class: "muted", role: "status" }, `${done} of ${steps.length} done`));
     updateChildren(this.body, prose(question, "lesson-question"),
