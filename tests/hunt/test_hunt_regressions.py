@@ -305,6 +305,21 @@ FOUND: dict[str, Plan] = {
             Campaign(180, "m3"),
         ),
     ),
+    "a deaf member kept the voters' term ahead of the only candidate that could win": Plan(
+        members=5,
+        pre_vote=True,
+        fault_phase=360,
+        clients=1,
+        core=3,
+        core_first=4,
+        outside="deaf",
+        toggle_pre_vote=True,
+        faults=(
+            Crash(50, "m4", "nothing", 50),
+            Isolate(100, 100, "m1", company=1),
+            Crash(258, "m5", "unsynced", 300),
+        ),
+    ),
 }
 
 

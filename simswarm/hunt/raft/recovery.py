@@ -36,12 +36,12 @@ from simswarm.hunt.raft.kv_state_machine import Done
 from simswarm.hunt.raft.member_inspector import find_leader
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.operator import Operator
-from simswarm.hunt.raft.plan import Plan, Transfer, raft_id
+from simswarm.hunt.raft.plan import Campaign, Plan, Transfer, raft_id
 from simswarm.hunt.raft.reference import ReferenceModel
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.swarm.raft import ProgressState
+from simswarm.swarm.raft import ProgressState, Role
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import add_voter
 from simswarm.worlds.sim.network.faults import LinkFault
@@ -100,20 +100,46 @@ class Recovery:
         """
         deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.time_limit
         if self.inside:
-            self._wait_for_catch_up(deadline)
+            deadline = self._wait_for_catch_up(deadline)
         probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
         self.world.run(self.world.now + _CHECK_INTERVAL)
         self._wait_for_recovery(probe, deadline, 0, "the faults were healed")
 
-    def _wait_for_catch_up(self, deadline: int) -> None:
+    def _wait_for_catch_up(self, deadline: int) -> int:
         """Run the simulation until the healed members have applied the leader's whole log.
 
         No new write or request is sent, because either could repair what a bug has left stuck.
+        Return the deadline, which begins again if a candidate needed help to reach the term.
         """
+        may_help = True
         while unmet := self._find_missing_catch_up():
             if self.world.now >= deadline:
-                self._fail(*unmet, "the faults were healed")
+                if not (may_help and unmet == _NO_LEADER and self._help_outpaced_candidate()):
+                    self._fail(*unmet, "the faults were healed")
+                may_help = False
+                deadline = self.world.now + self.time_limit
             self.world.run(self.world.now + _CHECK_INTERVAL)
+        return deadline
+
+    def _help_outpaced_candidate(self) -> bool:
+        """Let a candidate with the best log campaign until it has the newest term, if it lags.
+
+        Like etcd-io/raft, and unlike the paper, a member ignores a vote request of an older term.
+        So members that can't win may keep the voters' term ahead of the one that can, for any
+        length of time. Return False if there is no such candidate.
+        """
+        healed = {name: node.raw.raft for name in self.core if (node := self._get_node(name))}
+        for name, raft in healed.items():
+            lag = max(other.term for other in healed.values()) - raft.term
+            has_best_log = all(
+                other.log.is_up_to_date(raft.last_index, raft.log.last_term)
+                for other in healed.values()
+            )
+            if raft.role is Role.CANDIDATE and has_best_log and lag > 1:
+                for _ in range(lag + 1):
+                    self.operator.begin(Campaign(0, name))
+                return True
+        return False
 
     def _find_missing_catch_up(self) -> tuple[str, str] | None:
         """Return the rule and the reason if a healed member is behind the leader, or None."""

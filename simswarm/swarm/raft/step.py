@@ -2,7 +2,7 @@
 
     larger term    adopt it and follow; but a vote request within a leader's lease is ignored,
                    and a pre-vote (asked or granted) changes no term
-    smaller term   drop it; an old leader or an unknown candidate is told our term
+    smaller term   drop it; an old leader is told our term, so that it steps down
     same term      the table below
 
 Invariants:
@@ -139,11 +139,6 @@ def _on_stale_term_message(raft: Raft, message: RaftMessage) -> None:
     # member whose term is ahead can only rejoin once the leader learns of that term.
     if isinstance(message, PreVote):
         candidate.on_pre_vote(raft, message)
-        return
-    if isinstance(message, RequestVote) and message.source not in raft.voter_peers:
-        # This member may have missed the sender's addition. Then its own campaigns keep its term
-        # ahead, and never reach the sender, which may need its vote.
-        raft.send_durable(RequestVoteReply(raft.term, raft.id, message.source, granted=False))
         return
     ignores_votes = raft.config.check_quorum or raft.config.pre_vote
     if ignores_votes and isinstance(message, FROM_LEADER):

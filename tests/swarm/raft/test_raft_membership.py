@@ -664,9 +664,3 @@ def test_a_change_that_cannot_be_made_is_ignored_by_all_alike():
 
 def test_member_ids_contain_both_halves_and_learners():
     assert member_ids(Membership((1, 3), (2, 3), (5,))) == (1, 2, 3, 5)
-
-
-def test_a_candidate_of_an_older_term_learns_the_term_only_if_it_is_not_a_known_voter():
-    node = member(1, (1, 2), term=5, dynamic=True)
-    assert say(node, RequestVote(3, 4, 1, 9, 1)) == [RequestVoteReply(5, 1, 4, granted=False)]
-    assert say(node, RequestVote(3, 2, 1, 9, 1)) == []
