@@ -155,7 +155,7 @@ def test_an_endless_command_fails_at_a_limit_and_the_session_continues(command):
 
 @pytest.mark.slow
 def test_an_endless_jq_program_times_out(monkeypatch):
-    monkeypatch.setattr("simswarm.play.shell._FILTER_TIMEOUT_SECONDS", 0.5)
+    monkeypatch.setattr("simswarm.play.native_shell._FILTER_TIMEOUT_SECONDS", 0.5)
     endless, following = run_script("jq -n 'def f: f; f'\necho '{\"a\": 1}' | jq .a").commands
     assert endless.status != 0
     assert "time" in endless.output

@@ -15,6 +15,7 @@ from simswarm.scenario.model.actions import ClockFault, DiskFault, Slow
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.worlds.sim.machine import preallocation
 from simswarm.worlds.sim.machine.disk import DiskFault as Bad
+from simswarm.worlds.sim.world import SimulatedWorld
 
 HEAD = "simswarm: 1\nname: x\ncluster: {managers: 3, workers: 1}\nuntil: 60s\n"
 
@@ -197,7 +198,7 @@ def test_appends_that_vanish_stop_commits_while_heartbeats_keep_the_leader():
 # ── every fault ends ─────────────────────────────────────────────────────────────────────────
 
 
-class Workshop:
+class Workshop(SimulatedWorld):
     """A world that remembers how its machines are."""
 
     def __init__(self) -> None:
@@ -205,7 +206,7 @@ class Workshop:
         self.walls: dict[str, int] = {}
         self.drifts: dict[str, int] = {}
         self.late: dict[str, Any] = {}
-        self.steps: dict[str, int] = {}
+        self.service_times: dict[str, int] = {}
 
     def set_disk_fault(self, name, fault):
         self.disks[name] = fault
@@ -219,7 +220,7 @@ class Workshop:
         self.late[name] = lateness
 
     def set_service_time(self, name, service_time):
-        self.steps[name] = service_time
+        self.service_times[name] = service_time
 
 
 SET_UP = load_scenario(
@@ -257,6 +258,6 @@ def test_when_all_faults_are_over_machines_are_as_they_were_set_up(faults, order
     assert set(world.late.values()) <= {None}
     for name in world.drifts:
         assert world.drifts[name] == (70_000 if name == "m2" else 0)
-    for name in world.steps:
-        assert world.steps[name] == (2 * MILLISECOND if name == "m2" else 0)
+    for name in world.service_times:
+        assert world.service_times[name] == (2 * MILLISECOND if name == "m2" else 0)
     assert machines.describe_active_faults() == []

@@ -110,7 +110,7 @@ def test_a_violated_invariant_is_a_failed_test_case(monkeypatch):
     finish = ScenarioRunner.finish
 
     def finish_with_violation(self):
-        self.invariants[0].violations.append(Violation(0, "planted"))
+        self.simulation.invariants[0].violations.append(Violation(0, "planted"))
         return finish(self)
 
     monkeypatch.setattr(ScenarioRunner, "finish", finish_with_violation)

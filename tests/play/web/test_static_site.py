@@ -154,6 +154,7 @@ def test_a_lesson_completes_and_its_session_replays_natively(tab, lesson):
 
 def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
     start_lesson(tab, "Read the notes")
+    tab.get_by_role("tab", name="node1").click()  # An earlier test may have left another one open.
     cases = {
         "docker node ls 2>/dev/null; echo status=$?": "status=1",
         "docker swarm init >/dev/null; docker node ls -q | xargs docker node inspect": "Spec",

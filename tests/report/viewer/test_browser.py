@@ -279,7 +279,8 @@ def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
     selected = tab.locator("[aria-selected=true]")
     assert re.search(r"granted\s+⇒ becomes leader", selected.inner_text())
     assert won["leader"] in tab.inner_text(".state .leads")
-    assert re.search(r"last index \d+.*\s+earlier entries: 1–", tab.inner_text(".state .leads"))
+    card = r"last index \d+.*\s+voters m1 m2 m3\s+earlier entries: 1–"
+    assert re.search(card, tab.inner_text(".state .leads"))
     link = press(tab, "m")
     assert "sends RequestVoteReply" in selected.inner_text()
     assert tab.locator(".arrows .current").count() == 1
