@@ -124,7 +124,7 @@ class ElectionTimeoutChecker:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
             # With leases, an overdue tick comes first in the same step, and may end the lease.
-            has_ticked = any(type(effect) is SetTimer for effect in effects)
+            has_ticked = raft.uses_leases and any(type(effect) is SetTimer for effect in effects)
             if term > self._term and not has_ticked and self._has_live_leader(raft):
                 request = codec.decode(delivery.frame)
                 holds = term != raft.term or (isinstance(request, RequestVote) and request.transfer)
