@@ -1,4 +1,4 @@
-"""Plots the time until a swarm has converged against its size, packet loss and heartbeat period.
+"""Plots a swarm's time to converge against workers, replicas, packet loss and heartbeat period.
 
     python -m tools.convergence_time [--seeds 20] [--out results]
 
@@ -35,7 +35,9 @@ LIMIT = 180
 CHANGES = {
     "until": f"{30 + LIMIT + 10}s",  # the outage, the limit, and the stability window
     "events": [
-        {"id": "grow", "at": "1s", "scale": {"web": 9}},
+        # `web` allows three replicas per node, and an overlay network has about 250 addresses.
+        {"at": "0s", "docker": "service create --detach --name batch --replicas 0 shop/batch:1"},
+        {"id": "grow", "at": "1s", "scale": {"web": 9, "batch": 10}},
         {"id": "outage", "at": "30s", "crash": "zone=a"},
         {"id": "noise", "at": "30s", "link": {"from": "all", "to": "all", "loss": "0%"}},
     ],
@@ -47,11 +49,15 @@ SHARES = {"p10": 0.1, "median": 0.5, "p90": 0.9}
 
 @dataclass(frozen=True)
 class Point:
-    """The parameters of some runs: workers, loss in per cent, heartbeat period in seconds."""
+    """The parameters of some runs."""
 
     workers: int = 9
+    replicas: int = 10
+    """The number of replicas of the service `batch`."""
     loss: int = 0
+    """The packet loss in per cent."""
     heartbeat: int = 5
+    """The agents' heartbeat period in seconds."""
 
     def cell(self) -> Cell:
         """Return the settings of a sweep."""
@@ -59,6 +65,7 @@ class Point:
             (
                 ("cluster.workers", str(self.workers)),
                 ("events.grow.scale.web", str(self.workers)),
+                ("events.grow.scale.batch", str(self.replicas)),
                 ("events.noise.link.loss", f"{self.loss}%"),
                 ("cluster.dispatcher_heartbeat", f"{self.heartbeat}s"),
             )
@@ -81,6 +88,7 @@ class Panel:
 
 PANELS = (
     Panel("workers", "workers", (3, 9, 30, 99), "log"),
+    Panel("replicas", "replicas", (10, 100, 300, 1000), "log"),
     Panel("loss", "packet loss in %", (0, 10, 20, 30, 40, 50)),
     Panel("heartbeat", "heartbeat period in s", (1, 5, 10, 20)),
 )
@@ -91,18 +99,19 @@ PAGE = """\
 
 {origin}.
 
-![Seconds until the swarm has converged, by workers, packet loss and heartbeat period]({name}.png)
+![Seconds until the swarm has converged, by each of the four parameters]({name}.png)
 
 The swarm and the stack are those of `{scenario}`: three managers
-and the workers in three zones. `web` is scaled to as many replicas as there are workers. Then zone
-`a` crashes permanently, with the leader and a third of the workers, and from that moment every link
-loses packets. The time runs from the crash until the expectation `converged` holds: there is a
-leader, all tasks run, and every node that is up is ready.
+and the workers in three zones. `web` is scaled to as many replicas as there are workers, and a
+service `batch` without a network is added. Then zone `a` crashes permanently, with the leader and a
+third of the workers, and from that moment every link loses packets. The time runs from the crash
+until the expectation `converged` holds: there is a leader, all tasks run, and every node that is up
+is ready.
 
-Each panel varies one parameter. The others stay at {base.workers} workers, {base.loss} % loss, and
-Docker's default of {base.heartbeat} s for the agents' heartbeat (`--dispatcher-heartbeat`). A run
-that hasn't converged after {limit} s is censored; so is a quantile that falls among such
-runs. Times are simulated seconds.
+Each panel varies one parameter. The others stay at {base.workers} workers, {base.replicas} replicas
+of `batch`, {base.loss} % loss, and Docker's default of {base.heartbeat} s for the agents' heartbeat
+(`--dispatcher-heartbeat`). A run that hasn't converged after {limit} s is censored; so is a
+quantile that falls among such runs. Times are simulated seconds.
 
 | parameter | value | runs | censored | 10 % | median | 90 % |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: |
@@ -110,9 +119,10 @@ runs. Times are simulated seconds.
 
 The time consists of an election, the six heartbeat periods that a new leader waits for nodes to
 report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
-no time, so the first panel doesn't show the load on a real manager. Every lost packet costs a
-retransmission timeout, so the second panel is worse than TCP with fast retransmission.
-With three workers, the zone sometimes has no task, and the swarm only needs its new leader.
+no time, so the first panel doesn't show the load on a real manager. An engine starts one container
+every 250 ms, so the second panel rises once each surviving node has to start many replacements.
+Every lost packet costs a retransmission timeout, so the third panel is worse than TCP with fast
+retransmission.
 """
 
 
@@ -150,7 +160,7 @@ def table(samples: Samples) -> list[dict]:
 
 
 def draw(rows: Sequence[dict]) -> Drawing:
-    """Draw the rows of `table` as three panels."""
+    """Draw the rows of `table` as one panel for each parameter."""
     figure, _ = new_figure("", height=3.8)
     figure.clear()
     figure.suptitle("Time to converge after a zone with the leader has crashed", fontsize=11)

@@ -24,6 +24,15 @@ def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_conve
     assert samples[cut].waited[0] >= LIMIT
 
 
+@pytest.mark.slow
+def test_more_replicas_take_longer_to_replace():
+    few = Point(3)
+    many = Point(3, replicas=300)
+    samples = measure([few, many], [1])
+    # Four surviving nodes start 25 replacements each, one every 250 ms.
+    assert samples[few].reached[0] + 3 < samples[many].reached[0]
+
+
 def test_a_run_that_fails_for_another_reason_is_not_drawn():
     row = {"cell": 0, "seed": 1, "verdict": "fail", "converged": 50.0}
     with pytest.raises(RuntimeError, match="unexpected result"):
@@ -38,7 +47,7 @@ def test_the_page_has_no_time_for_quantiles_that_were_not_reached():
 
 @pytest.mark.slow
 def test_the_figure_marks_and_counts_the_runs_that_never_converged():
-    workers, loss, _ = draw(rows()).figure.axes
+    workers, _, loss, _ = draw(rows()).figure.axes
     assert loss.lines[1].get_xydata().tolist() == [[LOSSY.loss, LIMIT]]
     assert [text.get_text() for text in loss.texts] == ["2"]
     assert len(workers.texts) == 0

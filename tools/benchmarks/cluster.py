@@ -83,17 +83,9 @@ CASES: Sequence[Case] = (
         tick=TICK,
         writes=10,
         faults=True,
-        target=200,
     ),
     Case("idle-25", "5 managers + 20 workers, idle", 5_000, workers=20, target=300),
-    Case(
-        "writes-25",
-        "5 managers + 20 workers, 200 writes/s",
-        60,
-        workers=20,
-        writes=200,
-        target=60,
-    ),
+    Case("writes-25", "5 managers + 20 workers, 200 writes/s", 60, workers=20, writes=200),
     Case(
         "writes-25-bare",
         "the same, without invariants",

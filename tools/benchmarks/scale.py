@@ -12,7 +12,7 @@
 
 Every size is measured in a process of its own, with digest and all invariants. Checking whether a
 phase has finished isn't counted. Growth is evaluated by the number of events, which is the same on
-every machine; CPU time is shown, too.
+every machine; CPU time is shown, too. These swarms have no gossip: `gossip_cost.py` measures that.
 """
 
 from __future__ import annotations
@@ -38,6 +38,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.swarm.store import Store, by_service
 from simswarm.swarm.wire.control import CreateService, Result, ServiceResult, UpdateService
+from tools.benchmarks.gossip_cost import Cost, format_section, measure_gossip
 from tools.benchmarks.machine import describe, max_rss, pin
 from tools.benchmarks.running import ROOT
 from tools.benchmarks.swarms import CALL_TIMEOUT, Swarm
@@ -48,6 +49,9 @@ PER_SERVICE = 100
 SIZES = ((100, 1_000), (300, 3_000), (1_000, 10_000), (1_000, 100_000))
 """(workers, tasks)."""
 TINY = ((5, 20), (10, 40))
+GOSSIP_SIZES = (12, 24, 48)
+"""Numbers of nodes."""
+TINY_GOSSIP_SIZES = (4, 8)
 SLICE: Duration = SECOND // 2
 TIME_LIMIT: Duration = 3600 * SECOND
 QUIET: Duration = 600 * SECOND
@@ -225,7 +229,7 @@ def growth(small: Measurement, large: Measurement) -> list[tuple[str, float, flo
     return rows
 
 
-def page(sizes: Sequence[Measurement], options: str = "") -> str:
+def page(sizes: Sequence[Measurement], gossip: Sequence[Cost], options: str = "") -> str:
     """Return the text of `results/scale.md`."""
     about = "; ".join(f"{key} {value}" for key, value in describe().items())
     lines = [
@@ -248,6 +252,7 @@ def page(sizes: Sequence[Measurement], options: str = "") -> str:
     even = [size for size in sizes if size.tasks == 10 * size.workers]
     if len(even) > 1:
         lines += _growth_table(even[0], even[-1])
+    lines += format_section(gossip)
     return "\n".join(lines) + "\n"
 
 
@@ -283,15 +288,16 @@ def main() -> None:
         print(json.dumps(asdict(measure(*args.one))))
         return
     options = "" if args.up_to is None else f" --up-to {args.up_to}"
+    gossip = measure_gossip(TINY_GOSSIP_SIZES if args.tiny else GOSSIP_SIZES)
     sizes: list[Measurement] = []
     for workers, tasks in TINY if args.tiny else SIZES:
         if args.up_to is not None and tasks > args.up_to:
             continue
         sizes.append(measure_in_subprocess(workers, tasks))
         if not args.tiny:  # write after each size, because the last one takes long
-            (ROOT / "results" / "scale.md").write_text(page(sizes, options))
+            (ROOT / "results" / "scale.md").write_text(page(sizes, gossip, options))
     if args.tiny:
-        print(page(sizes))
+        print(page(sizes, gossip))
 
 
 if __name__ == "__main__":
