@@ -91,17 +91,6 @@ def by_slot(service_id: str, slot: int) -> Selector:
     return "slot", (service_id, slot)
 
 
-def by_kind(extension: str) -> Selector:
-    """Return a selector for the custom resources of one kind (a swarmkit extension).
-
-    Custom resources are not modelled, so this selector matches no object.
-
-    Args:
-        extension: The extension's name; case is ignored.
-    """
-    return "kind", extension.lower()
-
-
 def by_state(state: TaskState) -> Selector:
     """Return a selector for the tasks whose observed state is `state`.
 
