@@ -77,7 +77,7 @@ def _build_download_command(package: Package, directory: str) -> list[str]:
 def run_program(command: list[str]) -> None:
     """Run a program quietly, or raise `BuildError` with the end of its errors."""
     if shutil.which(command[0]) is None:
-        raise BuildError(f"there is no {command[0]}; building the site needs Node.js 20 and npm")
+        raise BuildError(f"there is no {command[0]}; building the site needs Node.js 18 and npm")
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise BuildError(f"{' '.join(command)} has failed:\n{result.stderr[-2000:]}")

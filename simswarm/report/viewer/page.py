@@ -114,7 +114,8 @@ def build_host_page(
     sources = ("'self'", "'wasm-unsafe-eval'") if has_worker else ()
     policy = f"{build_content_security_policy(script, style, sources)}; connect-src 'self'"
     if has_worker:
-        policy += "; worker-src blob:"
+        # Firefox also checks the modules that a worker imports against `worker-src`.
+        policy += "; worker-src blob: 'self'"
     html = f"""{render_html_head(title, policy, _read_asset("page.css"), style)}
 <body>
 {body}

@@ -4,7 +4,7 @@
 const KEEP_INTERVAL_MS = 1000;
 const SESSION_KEY = `simswarm:${location.pathname}${location.search}`;
 const UNSUPPORTED = "This browser can't run the playground, which needs WebAssembly and Web Workers. " +
-  "Use a current version of Chrome or Edge, or install simswarm and run simswarm play.";
+  "Use a current version of Chrome, Edge or Firefox, or install simswarm and run simswarm play.";
 
 /** Calls the functions of worker.js. */
 class WorkerClient {
@@ -107,7 +107,7 @@ async function launch() {
     const notice = await client.call("start", DOWNLOAD_SIZES, lesson, readKeptSession());
     if (notice) addNotice(notice);
   } catch (error) {
-    return page.showBanner("connection", `The playground can't start: ${error.message}. Reload the page, or use a current version of Chrome or Edge.`);
+    return page.showBanner("connection", `The playground can't start: ${error.message}. Reload the page, or use a current version of Chrome, Edge or Firefox.`);
   } finally {
     loading.remove();
   }
