@@ -101,8 +101,10 @@ Sphinx warns about a page that is neither here nor in `SIDEBAR`.
 """
 PLAYGROUND_PICTURE = re.compile(r"^!\[.+\]\(docs/pictures/playground\.png\)$", re.MULTILINE)
 PLAYGROUND_BUTTON = """\
-<p class="playground"><a href="play/index.html">Open the playground</a>
+<p class="playground"><a href="{root}play/index.html">Open the playground</a>
 It runs in your browser, without an installation or an account.</p>"""
+PLAYGROUND_GUIDES = ("docs/how-to/teaching", "docs/how-to/playground")
+"""The pages that have the button below their title."""
 GALLERY_ENTRY = re.compile(r"^- \[(?P<title>.+)\]\((?P<file>\S+)\) `(?P<name>\S+)`", re.MULTILINE)
 GALLERY_PICTURE = re.compile(
     r"\[(?P<content>!\[[^]]+\]\(pictures/gallery-(?P<name>[\w-]+)\.png\)[^]]+)\]\([^)]+\)"
@@ -126,12 +128,16 @@ def add_sidebar(_app: Sphinx, page: str, source: list[str]) -> None:
 
 
 def link_playground(_app: Sphinx, page: str, source: list[str]) -> None:
-    """Lead the front page with the playground, which `make site` adds, and with the five uses."""
-    if page == FRONT_PAGE:
+    """Link the playground, which `make site` adds. The front page also lists the five uses."""
+    button = PLAYGROUND_BUTTON.format(root="../" * page.count("/"))
+    if page in PLAYGROUND_GUIDES:
+        title, _, text = source[0].partition("\n")
+        source[0] = f"{title}\n\n{button}\n{text}"
+    elif page == FRONT_PAGE:
         # Sphinx fills an empty link with the title of its target.
         uses = "\n".join(f"- **[]({guide}.md).** {summary}" for guide, summary in GUIDES.items())
         picture = r'<a href="play/index.html">\g<0></a>'
-        source[0] = PLAYGROUND_PICTURE.sub(f"{PLAYGROUND_BUTTON}\n\n{uses}\n\n{picture}", source[0])
+        source[0] = PLAYGROUND_PICTURE.sub(f"{button}\n\n{uses}\n\n{picture}", source[0])
 
 
 def link_viewer_pages(_app: Sphinx, page: str, source: list[str]) -> None:

@@ -44,6 +44,12 @@ def test_the_front_page_leads_with_the_playground_and_the_five_guides(site):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("guide", ["teaching", "playground"])
+def test_a_guide_to_the_playground_links_to_it(site, guide):
+    assert 'href="../../play/index.html"' in (site / f"docs/how-to/{guide}.html").read_text()
+
+
+@pytest.mark.slow
 def test_the_sidebar_shows_the_five_guides_and_folds_the_others(site):
     html = (site / "README.html").read_text()
     entries = re.findall(r'class="toctree-l(\d)[^>]*><a [^>]*href="docs/(\S+)\.html"', html)
