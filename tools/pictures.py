@@ -24,13 +24,15 @@ import simswarm
 from simswarm.cli.app import run as command
 from simswarm.files.userfiles import replace_atomically
 from simswarm.play.lessons import load_lesson
+from tests.browsers import NO_GPU
 from tests.play.web.served import served_page, wait_until
 from tools.gallery import find_opening_time
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
-NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
+# With partial repaints, the pixels of edges would differ from one screenshot to the next.
+BROWSER_OPTIONS = (*NO_GPU, "--disable-partial-raster")
 EXAMPLE_FILE = re.compile(r"^```\w+\n(# (\S+\.(?:ya?ml|py|sh))\n.*?)^```", re.MULTILINE | re.DOTALL)
 PICTURED_DEMOS = (
     "leader-crash",
@@ -62,7 +64,7 @@ def render(figure: Figure) -> bytes:
 def screenshot(page: Path, browser: str, part: str = "", height: int = 690) -> bytes:
     """Return a PNG of an HTML file, or of the `part` that a CSS selector names, in this browser."""
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
+        chromium = playwright.chromium.launch(executable_path=browser, args=BROWSER_OPTIONS)
         tab = chromium.new_page(viewport={"width": 1200, "height": height})
         tab.set_default_timeout(120_000)
         tab.goto(page.resolve().as_uri())
@@ -93,7 +95,7 @@ def screenshot_playground(browser: str) -> bytes:
             else:
                 server.call("clock/speed", speed=100)
                 wait_until(lambda: server.call("poll")["speed"] == 0)
-        chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
+        chromium = playwright.chromium.launch(executable_path=browser, args=BROWSER_OPTIONS)
         tab = chromium.new_page(viewport={"width": 1366, "height": 768})
         tab.set_default_timeout(120_000)
         tab.goto(server.url)
