@@ -15,8 +15,8 @@
 #
 # **Question: does a larger swarm take longer to converge?**
 #
-# This lesson is a small study, from the first run to a figure for a paper. It measures three times: until a new service runs
-# on every node, until a new leader is elected, and until gossip has told every node about a new task.
+# This lesson is a small study, from the first run to a figure for a paper. It measures three times: until all tasks of a
+# service run, until a new leader is elected, and until gossip has told every node about a new task.
 #
 # The first scenario deploys a global service, which has one task on each node, over a network that loses packets. Its
 # expectation has no deadline, and serves only as a stopwatch.
@@ -71,6 +71,29 @@ deploys.plot(by=WORKERS)
 # Without packet loss, the size makes no difference, because all nodes pull the image and start their containers in parallel.
 # With loss, TCP has to retransmit, and the service has converged only when the unluckiest node is done. The more nodes there
 # are, the worse the worst luck is: at 30% loss, 32 workers take about twice as long as 2.
+#
+# ## The number of replicas
+#
+# A global service starts one container on each node. A replicated service can start many, and the next scenario scales one up from zero.
+
+# %%
+SCALE = """
+simswarm: 1
+name: scale
+cluster: {managers: 1, workers: 8}
+stack: {services: {web: {image: nginx, deploy: {replicas: 0}}}}
+events: [{id: grow, at: 1s, scale: {web: 10}}]
+expect: [{converged: {after: grow}}]
+"""
+REPLICAS = "events.grow.scale.web"
+scalings = simswarm.sweep(SCALE, seeds=3, grid={REPLICAS: [10, 50, 200], WORKERS: [2, 8]})
+scaling_runs = pd.DataFrame(scalings)
+scaling_times = scaling_runs.pivot_table("converged", REPLICAS, WORKERS, aggfunc="median")
+scaling_times.round(1)
+
+# %% [markdown]
+# An engine starts one container every 250 ms, so the time grows with the number of replicas per node. The manager runs tasks too, so
+# 2 workers make 3 nodes. Here, the larger swarm is the faster one.
 #
 # ## The election timeout
 #
