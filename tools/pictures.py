@@ -11,8 +11,8 @@ from __future__ import annotations
 import argparse
 import re
 import shutil
-from contextlib import chdir
-from io import BytesIO
+from contextlib import chdir, redirect_stderr, redirect_stdout
+from io import BytesIO, StringIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -115,7 +115,9 @@ def main() -> None:
         write_examples(ROOT / "README.md", Path())
         write_examples(ROOT / "docs" / "tutorial.md", Path())
         write_examples(ROOT / "docs" / "how-to" / "networks.md", Path())
-        command(["init", "stack.yml"])
+        # The command's advice is about a temporary file, and would mislead whoever builds the site.
+        with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
+            command(["init", "stack.yml"])
         save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
         table = simswarm.sweep("outage.yaml", seeds=10, grid={"cluster.managers": [3, 5, 7]})

@@ -12,6 +12,7 @@ import pytest
 from simswarm.play.lessons import load_shipped_lessons
 from simswarm.play.lessons.loading import SHIPPED_DIRECTORY
 from simswarm.swarm.base.errors import ScenarioError
+from tools.site import __main__ as command
 from tools.site import downloads
 from tools.site.build import ROOT, build_playground
 from tools.site.course import encode_course
@@ -44,6 +45,17 @@ def test_a_teachers_lesson_comes_first_and_replaces_a_shipped_one(tmp_path):
     lessons = json.loads(encode_course(tmp_path))["lessons"]
     assert lessons[0]["title"] == "Mine"
     assert len(lessons) == len(load_shipped_lessons())
+
+
+def test_the_build_prints_the_link_to_a_teachers_lesson(tmp_path, monkeypatch, capsys):
+    (shipped,) = SHIPPED_DIRECTORY.glob("*-scaling.yaml")
+    text = re.sub("(?m)^title:.*", "title: Mine", shipped.read_text())
+    (tmp_path / "week1.yaml").write_text(text)
+    monkeypatch.setattr(command, "build_playground", lambda *_: None)
+    out = str(tmp_path / "play")
+    monkeypatch.setattr("sys.argv", ["site", "--lessons", str(tmp_path), "--out", out])
+    command.main()
+    assert capsys.readouterr().out.splitlines()[1:] == ["  Mine: play/index.html?lesson=week1"]
 
 
 def test_a_mistake_in_a_teachers_directory_fails_the_build(tmp_path):

@@ -14,6 +14,11 @@ from simswarm.scenario.text.files import read_text
 from tools.site.downloads import BuildError
 
 
+def find_lesson_files(directory: Path) -> list[Path]:
+    """Return the lesson files in a teacher's directory, in the order of the catalogue."""
+    return sorted([*directory.glob("*.yaml"), *directory.glob("*.yml")])
+
+
 def encode_course(directory: Path | None) -> bytes:
     """Return the JSON of the browser's `Course`, with a teacher's lessons before the shipped ones.
 
@@ -28,7 +33,7 @@ def encode_course(directory: Path | None) -> bytes:
     paths: list[Path] = []
     files: dict[str, bytes] = {}
     if directory is not None:
-        paths = sorted([*directory.glob("*.yaml"), *directory.glob("*.yml")])
+        paths = find_lesson_files(directory)
         if (directory / "files").is_dir():
             copied = copy_directory(directory / "files")
             files = {path: copied.read(path) for path in copied.list_files()}
