@@ -36,6 +36,7 @@ include_patterns = [
 
 extensions = ["myst_nb", "sphinx.ext.autodoc", "sphinx.ext.napoleon", "api_pages", "navigation"]
 myst_heading_anchors = 4  # for links to sections, such as README.md#extras
+smartquotes = False  # It would turn the two hyphens of an option into a dash.
 nb_execution_mode = "off"  # show the outputs that `make notebooks` stored
 nb_code_prompt_show = "Show the solutions"  # only the solutions are collapsed
 nb_code_prompt_hide = "Hide the solutions"

@@ -48,7 +48,7 @@ SUBPAGES = {
     "docs/how-to/live": ["validate"],
     "docs/tutorial": ["how-to/audit", "how-to/serve"],
     "docs/README": [
-        "reference/commands",
+        "simswarm's commands <reference/commands>",
         "reference/scenario-format",
         "reference/conditions",
         "reference/images",
