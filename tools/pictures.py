@@ -11,7 +11,7 @@ from __future__ import annotations
 import argparse
 import re
 import shutil
-from contextlib import chdir, redirect_stderr, redirect_stdout
+from contextlib import chdir, redirect_stdout
 from io import BytesIO, StringIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -116,7 +116,7 @@ def main() -> None:
         write_examples(ROOT / "docs" / "tutorial.md", Path())
         write_examples(ROOT / "docs" / "how-to" / "networks.md", Path())
         # The command's advice is about a temporary file, and would mislead whoever builds the site.
-        with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
+        with redirect_stdout(StringIO()):
             command(["init", "stack.yml"])
         save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
