@@ -24,7 +24,7 @@ from simswarm.cli.exits import (
     interrupt_on_sigterm,
 )
 from simswarm.cli.help import Command
-from simswarm.cli.hunt import read_seed_range
+from simswarm.cli.options import read_seeds
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_result, print_status, put, state, warn
@@ -215,7 +215,7 @@ def hunt(
             report = lab.hunt(
                 _load_class(Path(file), name) if name else lab.maelstrom(file, extensions=packages),
                 members=members,
-                seeds=None if seeds is None else read_seed_range(seeds, start=0),
+                seeds=None if seeds is None else read_seeds(seeds, start=0, is_limited=False),
                 cpu=cpu,
                 max_election_timeout=max_election_timeout,
                 assumes=lab.Assumes(**assumptions),

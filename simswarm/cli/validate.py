@@ -24,6 +24,7 @@ from simswarm.cli.calibration import (
 )
 from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage, refuse_options
 from simswarm.cli.live import ALLOW_PRIVILEGES, ON, build_live_options, check_before_run, live
+from simswarm.cli.options import read_seeds
 from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import show_run_progress, show_simulation_progress, show_spinner
 from simswarm.cli.run import FILE, SET, build_overrides, build_rerun_arguments
@@ -36,7 +37,7 @@ from simswarm.cli.state import (
     split_message,
     state,
 )
-from simswarm.cli.sweep import JOBS, read_seeds
+from simswarm.cli.sweep import JOBS
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import OptionalOutput, check_outputs, make_folder
 
@@ -74,9 +75,9 @@ VALIDATE_COLUMNS = Annotated[
 SEEDS = Annotated[
     str | None,
     typer.Option(
-        metavar="A..B",
-        help="The seeds to simulate. Default: 1..50, extended to 1..200 if a real run isn't "
-        "predicted.",
+        metavar="N|A..B",
+        help="Simulate seeds 1 to N, or A to B; new real runs need at least 20. Default: 50, "
+        "extended to 200 if a real run isn't predicted.",
     ),
 ]
 
@@ -130,7 +131,7 @@ def validate(
     from simswarm.scenario.shipped import find_scenario
 
     wanted = _read_columns(columns)
-    chosen = read_seeds(seeds)
+    chosen = _choose_seeds(seeds, wanted, has_bundles=bool(bundles))
     real_options = {"--on": bool(on), "--runs": runs > 1, "--allow-privileges": allow_privileges}
     _refuse_unused_options(real_options, wanted, bundles, calibrate)
     settings = build_overrides(set, env, env_file)
@@ -172,6 +173,22 @@ def validate(
         raise typer.Exit(INTERRUPTED) from None
     _report_validation(report, validation)
     raise typer.Exit(_choose_exit_code(validation, report.calibration))
+
+
+def _choose_seeds(text: str | None, columns: Sequence[str], *, has_bundles: bool) -> range | None:
+    """Parse `--seeds`, and refuse to start real runs that so few seeds couldn't evaluate."""
+    from simswarm.live.compare.evaluation import MIN_SEEDS
+
+    if text is None:
+        return None
+    seeds = read_seeds(text)
+    compares_new_runs = set(columns) > {"simulated"} and not has_bundles
+    if compares_new_runs and len(seeds) < MIN_SEEDS:
+        raise InvalidUsage(
+            f"--seeds {text}: a comparison with real runs needs at least {MIN_SEEDS} seeds, "
+            f"found {len(seeds)}; use --seeds {MIN_SEEDS}"
+        )
+    return seeds
 
 
 def _refuse_unused_options(

@@ -42,6 +42,7 @@ from simswarm.lab.report import Report
 from simswarm.lab.run import NodeUnderTest, Promises, build_node_under_test, require_plan
 from simswarm.lab.view_checks import ENDLESS
 from simswarm.report.viewer.narrative import Transcript
+from simswarm.scenario.grammar.quantities import parse_seed_range
 from simswarm.swarm.base.entropy import Entropy, parse_seed
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, parse_duration
 from simswarm.swarm.base.values import replace
@@ -109,7 +110,7 @@ def hunt(
     node: NodeKind,
     *,
     members: int | Sequence[int] = 3,
-    seeds: int | Iterable[int] | None = None,
+    seeds: int | str | Iterable[int] | None = None,
     profile: str = "swarm",
     max_election_timeout: int | str | None = None,
     assumes: Assumes | None = None,
@@ -128,7 +129,8 @@ def hunt(
     Args:
         node: A node class, a subclass of `Process`, or the result of `program` or `maelstrom`.
         members: The cluster size, or several sizes such as `range(1, 6)`.
-        seeds: The number of seeds, or the seeds themselves. Default: 200, or unlimited with `cpu`.
+        seeds: The number of seeds, counted from 0; the seeds themselves; or a string as for
+            `--seeds`. Default: 200, or unlimited with `cpu`.
         profile: The main kind of faults: `swarm` (all), `process`, `network`, `disk`, `clock`,
             `churn` or `no-faults` (none). Members may still crash, unless `assumes` forbids it.
         max_election_timeout: The node's longest election timeout, in milliseconds or as `"1.4s"`.
@@ -235,7 +237,12 @@ def _parse_seeds(seeds: object) -> Iterable[int]:
     """Return the seeds of a hunt. An iterator may be endless, so it is checked as it is read."""
     if isinstance(seeds, int):
         return range(seeds)
-    if not isinstance(seeds, Iterable) or isinstance(seeds, str):
+    if isinstance(seeds, str):
+        try:
+            return parse_seed_range(seeds, start=0, is_limited=False)
+        except ValueError as error:
+            raise LabError(f"seeds={seeds!r}: {error}") from None
+    if not isinstance(seeds, Iterable):
         return range(parse_seed(seeds, "seeds"))
     if isinstance(seeds, range):
         for seed in (*seeds[:1], *seeds[-1:]):

@@ -15,4 +15,4 @@ events:
 expect:
   - converged: {after: outage, within: 1m}
   - availability: {service: web, min: 50%}
-sweep: {seeds: 1, grid: {events.outage.crash: [w1, w2, w3]}}
+sweep: {seeds: 1..1, grid: {events.outage.crash: [w1, w2, w3]}}

@@ -356,7 +356,7 @@ def test_seeds(swarm, new_swarm):
 
 @pytest.mark.slow
 def test_the_plugin_works_where_tests_run_in_several_processes(tmp_path):
-    (tmp_path / "test_steered.py").write_text(STEERED.replace("workers=1", "workers=1, seeds=3"))
+    (tmp_path / "test_steered.py").write_text(STEERED.replace("workers=1", "workers=1, seeds='3'"))
     scenario(tmp_path, within="1s")
     done = run(tmp_path, "-n 2")
     assert "4 failed" in done.stdout

@@ -14,20 +14,16 @@ from __future__ import annotations
 import argparse
 import sys
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from simswarm.cli.exits import FAILED, OK, UNDECIDED
 from simswarm.hunt.search import Search
 from simswarm.hunt.swarm.target import PROFILES
 from simswarm.parallel.executor import create_process_pool
+from simswarm.scenario.grammar.quantities import parse_seed_range
 from tests.oracles.runner import run_checked
 from tools.fuzz.target import build_target
-
-
-def parse_seeds(text: str) -> tuple[int, int]:
-    """Parse `A..B`, or `N` for the seeds 1 to N."""
-    first, _, last = text.rpartition("..")
-    return int(first or 1), int(last)
 
 
 def replay(file: Path) -> int:
@@ -72,7 +68,12 @@ def main(arguments: list[str] | None = None) -> int:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--seeds", type=parse_seeds, default="1000", metavar="N|A..B")
+    parser.add_argument(
+        "--seeds",
+        type=partial(parse_seed_range, is_limited=False),
+        default="1000",
+        metavar="N|A..B",
+    )
     parser.add_argument("--budget", type=float, metavar="SECONDS", help="stop searching after this")
     parser.add_argument("--profile", choices=tuple(PROFILES), default="swarm", help="the faults")
     parser.add_argument("--mutant", default="", metavar="ID", help="the bug to plant")
@@ -84,7 +85,7 @@ def main(arguments: list[str] | None = None) -> int:
     if options.replay:
         return replay(options.replay)
     target = build_target(options.mutant, options.profile)
-    first, last = options.seeds
+    first, last = options.seeds[0], options.seeds[-1]
     search = Search(replace(target, shrink_seconds=options.shrink_for), first, last, options.budget)
     workers = create_process_pool(options.jobs)
     try:

@@ -56,8 +56,8 @@ def sweep(
     Args:
         source: The scenario, in any form that `simswarm.run` accepts.
         seeds: An iterable of non-negative integers, a range string such as `"1..40"`, or a count:
-            `40` means seeds 1 to 40. If the scenario has no `sweep` section, the default is 1 to
-            100.
+            `40` and `"40"` mean seeds 1 to 40. If the scenario has no `sweep` section, the default
+            is 1 to 100.
         grid: The values to test for each setting, by path: `{"cluster.managers": [3, 5, 7]}`.
             The values of `cluster.strategy` can be functions. Their column shows each one's name,
             followed by its position in the list if the name isn't unique.
@@ -181,7 +181,7 @@ def _parse_seeds(value: int | str | Iterable[int]) -> list[int]:
     seeds: list[Any] = []
     if isinstance(value, str):
         try:
-            seeds = list(quantities.parse_seeds(value))
+            seeds = list(quantities.parse_seed_range(value))
         except ValueError:
             raise ValueError(problem) from None
     elif isinstance(value, Iterable):

@@ -215,23 +215,50 @@ def parse_drift(value: object) -> int:
     return int(parsed[1])
 
 
-def parse_seeds(value: object) -> Seeds:
-    """Parse a range of seeds (`1..200`), a single seed, or a list of ranges and seeds."""
-    parts = value if isinstance(value, list) else [value]
-    ranges = tuple(_parse_seed_range(part) for part in parts)
-    if not ranges or any(first > last for first, last in ranges):
-        raise invalid("E113", f"{describe_value(value)} contains no seeds", "such as 1..200")
-    if (count := sum(last - first + 1 for first, last in ranges)) > MAX_RUNS:
+def parse_seed_range(text: str, *, start: int = 1, is_limited: bool = True) -> range:
+    """Parse `A..B`, or `N` for N seeds from `start` on.
+
+    If `is_limited`, refuse more than `MAX_RUNS` seeds. A search that keeps no results has no limit.
+    """
+    match = _SEEDS.fullmatch(text.strip())
+    if match is None:
+        raise invalid("E113", "expected N or A..B, such as 200 or 1001..2000")
+    number = int(match[1])
+    seeds = range(start, start + number) if match[2] is None else range(number, int(match[2]) + 1)
+    if not seeds:
+        raise invalid("E113", "expected at least one seed", "such as 1..200")
+    if is_limited:
+        _check_seed_count(seeds.stop - seeds.start)
+    return seeds
+
+
+def _check_seed_count(count: int) -> None:
+    if count > MAX_RUNS:
         message = f"expected at most {MAX_RUNS:,} seeds, found {count:,}"
         raise invalid("E105", message, "split the range")
-    return Seeds(ranges)
 
 
-def _parse_seed_range(value: object) -> tuple[int, int]:
+def parse_seeds(value: object) -> Seeds:
+    """Parse the seeds in a file: a range (`1..200`), or a list of ranges and seeds."""
+    if isinstance(value, list):
+        ranges = [_parse_written_seeds(part, is_listed=True) for part in value]
+    else:
+        ranges = [_parse_written_seeds(value, is_listed=False)]
+    if not ranges:
+        raise invalid("E113", "expected at least one seed", "such as 1..200")
+    _check_seed_count(sum(map(len, ranges)))
+    return Seeds(tuple((seeds[0], seeds[-1]) for seeds in ranges))
+
+
+def _parse_written_seeds(value: object, *, is_listed: bool) -> range:
     match = _SEEDS.fullmatch(get_source_text(value)) if not isinstance(value, bool) else None
     if match is None:
         raise invalid("E113", f"{describe_value(value)} is not a range of seeds", "such as 1..200")
-    return int(match[1]), int(match[2] or match[1])
+    first, last = match.groups()
+    if last is None and not is_listed:
+        hint = f"write 1..{first} for a count, or {first}..{first} for only that seed"
+        raise invalid("E113", f"expected a range of seeds such as 1..200, found {first}", hint)
+    return parse_seed_range(f"{first}..{last or first}")
 
 
 def serialize_seeds(value: Seeds) -> str | list[str]:
@@ -336,7 +363,7 @@ SeedsField = Annotated[
     CustomSyntax(
         parse_seeds,
         serialize_seeds,
-        {"type": ["string", "integer", "array"], "examples": ["1..200"]},
+        {"type": ["string", "array"], "examples": ["1..200"]},
     ),
 ]
 """The field type for ranges of seeds."""

@@ -70,7 +70,8 @@ def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def answer(capsys: pytest.CaptureFixture[str], code: int, *words: str) -> Any:
-    assert run(["validate", "crash.yaml", "--format", "json", *FEW, *words]) == code
+    seeds = FEW if "--bundle" in words else ("--seeds", "20", "-j", "1")
+    assert run(["validate", "crash.yaml", "--format", "json", *seeds, *words]) == code
     return json.loads(capsys.readouterr().out)
 
 
@@ -401,3 +402,9 @@ def test_a_simulation_that_never_meets_its_premises_predicts_nothing(here):
     samples = simulate_in_process(format_locked_scenario(scenario), [1])
     found = evaluate(scenario, samples, [real])
     assert (found.expectations[0].predicted, found.predicted) == (True, None)
+
+
+def test_too_few_seeds_are_refused_before_the_real_runs(played, capsys):
+    assert run(["validate", "crash.yaml", "--seeds", "19", "-j", "1"]) == 2
+    assert "needs at least 20 seeds, found 19" in capsys.readouterr().err
+    assert not played
