@@ -89,7 +89,7 @@ class LiveTraffic(TrafficRunner):
         self._notes: list[str] = []
         world.add_observer(self._tasks)
 
-    def prepare(self, *, has_single_requests: bool) -> None:
+    def prepare(self, *, runs_applications: bool) -> None:
         """Prepare the flows, and check whether the hosts have IPVS for load balancing."""
         has_needs = any(application.needs for application in self._view.applications.values())
         if (self.flows or has_needs) and self._live.record.kind == "docker":
@@ -98,7 +98,7 @@ class LiveTraffic(TrafficRunner):
             )
         if has_needs and self._is_ipvs_missing:
             self._check_virtual_ip_dependencies(None)
-        super().prepare(has_single_requests=has_single_requests)
+        super().prepare(runs_applications=runs_applications)
 
     def _check_virtual_ip_dependencies(self, _: None) -> None:
         """Abort the run if a service depends on a virtual IP that the kernel can't provide."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.variables import NODE, RESOLVES
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.inference import runs_applications
 
 
 def enable_implied_settings(scenario: Scenario) -> Scenario:
@@ -17,17 +17,9 @@ def enable_implied_settings(scenario: Scenario) -> Scenario:
 
     if any(event.request is not None for event in scenario.events):
         scenario = enable(scenario, "requests")
-    if not scenario.cluster.gossip and _needs_gossip(scenario):
+    if not scenario.cluster.gossip and (runs_applications(scenario) or depends_on_gossip(scenario)):
         scenario = enable(scenario, "gossip")
     return scenario
-
-
-def _needs_gossip(scenario: Scenario) -> bool:
-    """Return True if a scenario depends on the DNS and routing tables that gossip maintains."""
-    has_requests = scenario.traffic or scenario.cluster.requests
-    if has_requests or depends_on_gossip(scenario):
-        return True
-    return bool(scenario.applications) and infer_applications(scenario).has_dependencies
 
 
 def depends_on_time(scenario: Scenario) -> bool:

@@ -70,7 +70,7 @@ def test_a_value_in_an_env_file_gives_the_calls_of_an_inline_value(tmp_path, lin
 )
 def test_a_secret_variable_gives_the_calls_of_an_inline_value(name, key, text):
     inline = load({key: [text % URL]})
-    assert infer_applications(inline).has_dependencies
+    assert any(found.calls for found in infer_applications(inline).applications.values())
     assert_same_inference(load({key: [text % f"${{{name}}}"]}, env={name: URL}), inline)
 
 

@@ -24,6 +24,7 @@ from simswarm.scenario.programs.inference import (
     find_flow_targets,
     find_shortest_path,
     infer_applications,
+    runs_applications,
 )
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import SECOND
@@ -109,7 +110,7 @@ def build_call_graph(
 
 def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
     """Yield the call graph's edges from a scenario's traffic, proxies, calls and dependencies."""
-    if not (scenario.traffic or scenario.applications):
+    if not runs_applications(scenario):
         return
     inferred = infer_applications(scenario)
     services = Services(scenario)

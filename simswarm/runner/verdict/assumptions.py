@@ -25,7 +25,7 @@ from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
 from simswarm.scenario.model.applications import TAKES, Application
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.programs.containers import forecast_service
-from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.inference import InferenceResult, runs_applications
 from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.values import Value
@@ -295,12 +295,23 @@ def select_relevant_assumptions(
     }
     if not is_about_tasks:
         idle.add(HEALTH_CHECK)
-    is_about_data = depends_on_stored_data(scenario)
+    is_used = {
+        "state": depends_on_stored_data(scenario),
+        "calls": runs_applications(scenario) or has_downtime_limit(scenario),
+    }
     return [
         assumption
         for assumption in assumptions
-        if assumption.key not in idle and (is_about_data or assumption.field != "state")
+        if assumption.key not in idle and is_used.get(assumption.field, True)
     ]
+
+
+def has_downtime_limit(scenario: Scenario) -> bool:
+    """Return True if an expectation limits downtime, which includes that of called services."""
+    return any(
+        entry.availability is not None and entry.availability.max_downtime is not None
+        for entry in scenario.expect
+    )
 
 
 def _find_unused_settings(image: str, scenario: Scenario, usage: Usage) -> set[str]:

@@ -13,13 +13,14 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.verdict.assumptions import (
     depends_on_stored_data,
     depends_on_tasks,
+    has_downtime_limit,
     is_interpreted,
 )
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.copied_constraints import rewrite_copied_constraint
 from simswarm.scenario.loading.traefik import describe_unknown_endpoint
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.applications import Resolve
+from simswarm.scenario.model.applications import Application, Resolve
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.programs.inference import InferenceResult, infer_applications
 from simswarm.scenario.programs.polling import Poller
@@ -155,14 +156,19 @@ def _describe_hidden_inference(
     if limit is None or limit >= len(scenario.events):
         return None
     full = infer_applications(scenario.model_copy(update={"x_inference_limit": None}))
-    # Volumes and the `needs` of applications matter even for a service that gets no request.
-    all_matter = depends_on_stored_data(scenario) or bool(scenario.applications)
-    keys = [
-        f"applications.{name}"
-        for name in full.services.by_name
-        if (all_matter or name in reached)
-        and full.applications.get(name) != inferred.applications.get(name)
-    ]
+    has_needs = any(written.needs for written in scenario.applications.values())
+
+    def has_hidden_setting(service: str) -> bool:
+        implied = full.applications.get(service, Application())
+        used = inferred.applications.get(service, Application())
+        if has_needs or service in reached:
+            return implied != used
+        # Volumes and calls can matter even for a service that gets no request.
+        return (implied.state != used.state and depends_on_stored_data(scenario)) or (
+            implied.calls != used.calls and has_downtime_limit(scenario)
+        )
+
+    keys = [f"applications.{name}" for name in full.services.by_name if has_hidden_setting(name)]
     if full.flows != inferred.flows:
         keys.append("traffic")
     if not keys:

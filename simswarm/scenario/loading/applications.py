@@ -24,6 +24,7 @@ from simswarm.scenario.programs.inference import (
     find_shortest_path,
     find_used_hosts,
     infer_applications,
+    runs_applications,
 )
 from simswarm.scenario.programs.reachability import find_unreachable_hosts
 from simswarm.scenario.programs.services import KnownService, Services
@@ -75,7 +76,12 @@ def find_application_errors(reading: Reading) -> list[Problem]:
 def lint_applications(reading: Reading) -> Iterator[Problem]:
     """Yield the warnings about a scenario's applications and flows."""
     scenario = reading.scenario
-    if reading.is_incomplete or not (scenario.traffic or scenario.applications):
+    # A quorum's members matter to `availability` even without requests.
+    has_quorum = any(
+        written.state == "quorum" or isinstance(written.state, Quorum)
+        for written in scenario.applications.values()
+    )
+    if reading.is_incomplete or not (runs_applications(scenario) or has_quorum):
         return
     services = Services(scenario)
     inferred = infer_applications(scenario)

@@ -49,6 +49,7 @@ from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.programs.inference import describes_requests
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
@@ -179,10 +180,7 @@ def _lint_unused_images(reading: Reading) -> Iterator[Problem]:
 
 
 def _lint_networks_without_requests(reading: Reading) -> Iterator[Problem]:
-    scenario = reading.scenario
-    if scenario.traffic or scenario.applications:
-        return
-    if any(event.request is not None for event in scenario.events):
+    if describes_requests(reading.scenario):
         return
     if any(
         stack.config.networks

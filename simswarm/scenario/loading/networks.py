@@ -14,7 +14,7 @@ from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.programs.containers import forecast_service
-from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.inference import infer_flows
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.model.specs import ServiceSpec, list_tcp_ports
 from simswarm.worlds.sim.machine.forecast import Forecast
@@ -161,7 +161,7 @@ def _lint_unreachable_flows(reading: Reading, nodes: Sequence[str]) -> Iterator[
     may_change = any(isinstance(event.action, changes) for event in scenario.events)
     services = {spec.name: spec for spec in scenario.services if spec.name != OUTSIDE}
     known = Services(scenario)
-    for index, flow in enumerate(infer_applications(scenario).flows):
+    for index, flow in enumerate(infer_flows(scenario)):
         path = ("traffic", index, "to")
         specs = list(filter(flow.selects, scenario.services))
         if not specs and flow.service is None and not may_change and not reading.is_incomplete:

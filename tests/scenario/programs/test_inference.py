@@ -339,7 +339,7 @@ def test_a_bind_mount_is_state_where_programs_keep_data(mount: str, is_state: bo
     ("keys", "are_connected"),
     [
         ({}, True),
-        ({"traffic": [], "applications": {"db": {"takes": "1s"}}}, True),
+        ({"traffic": [], "applications": {"db": {"takes": "1s"}}}, False),
         ({"traffic": [], "applications": {"web": {"calls": [], "needs": {"db": "exit"}}}}, True),
         ({"traffic": [], "applications": {"web": {"calls": []}}}, False),
         ({"traffic": []}, False),

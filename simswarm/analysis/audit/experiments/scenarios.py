@@ -205,13 +205,10 @@ def _build_route_applications(
 ) -> JsonObject:
     """Return the `applications` section, restricted to the calls of one request route.
 
-    The result is empty if the experiment does not need the section.
+    Every other service gets `calls: []`, so that an outage isn't also reported for its callers.
     """
     declared = setup.audit_input.data.get("applications", {})
     profiles = {name: profile for name, profile in setup.profiles.items() if name in running}
-    is_declared = any(declared.get(name, {}).keys() & {"needs", "state"} for name in profiles)
-    if on_route is None and not is_declared and not any(p.quorum for p in profiles.values()):
-        return {}
     applications = {}
     for name, profile in profiles.items():
         applications[name] = {
