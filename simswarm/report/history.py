@@ -137,7 +137,7 @@ class Period(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """The effect of a run on one service, from the moment when it first had all its replicas."""
+    """The effect of a run on one service, from `ServiceSeries.impact_start` on."""
 
     periods: tuple[Period, ...]
     nodes_before: Mapping[str, int]
@@ -190,8 +190,11 @@ class ServiceSeries:
 
     counts: list[ServiceCount] = field(default_factory=list)
     """The changes in order, at most one for each instant. Earlier ones count as at time 0."""
-    complete_at: Instant | None = None
-    """The time at which the service first had all its replicas, or None if it never had."""
+    impact_start: Instant | None = None
+    """The time at which the service first had all its replicas, or of the first fault if earlier.
+
+    It is never before the creation of the service, and None until either has happened.
+    """
     _specs: list[TraceRecord] = field(default_factory=list)
     _desired_tasks: dict[str, str] = field(default_factory=dict)
     """For a global service, the newest task of each node on which it is desired."""
@@ -216,6 +219,13 @@ class ServiceSeries:
         if record.get("action") == "remove":
             self._desired_tasks.clear()
         self._add_count(record.t_ns)
+
+    def start_impact(self, t: Instant) -> None:
+        """Start to measure the impact because of a fault, even if replicas are still missing."""
+        if self.impact_start is None and self.mode:
+            self._add_count(t)
+            self.impact_start = self.counts[-1].t
+            self._nodes_before = +self._by_node
 
     def discard_specs_after(self, index: int, t: Instant) -> None:
         """Undo the changes after a Raft index, which a forced new cluster has lost."""
@@ -265,15 +275,15 @@ class ServiceSeries:
 
         # A new global service has no task yet, which doesn't make it complete.
         is_complete = healthy >= desired and (desired > 0 or self.mode == "replicated")
-        is_first_complete = is_complete and self.complete_at is None
+        is_first_complete = is_complete and self.impact_start is None
         if is_first_complete:
-            self.complete_at = t
+            self.impact_start = t
         if is_first_complete or is_before_start:
             self._nodes_before = +self._by_node
 
     def measure_impact(self, end: Instant) -> Impact:
         """Summarize the series of a run that has ended at the time `end`."""
-        counts = [count for count in self.counts if count.t >= (self.complete_at or 0)]
+        counts = [count for count in self.counts if count.t >= (self.impact_start or 0)]
         starts = [min(count.t, end) for count in counts]
         periods = tuple(
             Period(start, stop, count.healthy, count.desired)
@@ -330,12 +340,15 @@ class RunHistory:
                 fault = FaultSpan(self._latest[node, record.get("cause")], record.t_ns)
                 self.faults.append(fault)
                 self.active_faults[record.get("id")] = fault
+                self._start_impact_after_fault(self.services.values(), record.t_ns)
             case "fault.end" if record.get("id") in self.active_faults:
                 self.active_faults.pop(record.get("id")).end = record.t_ns
             case "engine.container" | "engine.health" | "engine.listen":
                 self._on_container_record(record)
             case "service.spec":
-                self.services[record.get("service")].on_spec(record)
+                series = self.services[record.get("service")]
+                series.on_spec(record)
+                self._start_impact_after_fault([series], record.t_ns)
             case "task.state" if self.services[record.get("service")].mode == "global":
                 self.services[record.get("service")].on_global_task(record, self._down_nodes)
             case "raft.role":
@@ -365,6 +378,12 @@ class RunHistory:
                 self._discard_node_objects_after(record.get("index"))
                 for series in self.services.values():
                     series.discard_specs_after(record.get("index"), record.t_ns)
+
+    def _start_impact_after_fault(self, services: Iterable[ServiceSeries], t: Instant) -> None:
+        # A fault before time 0 only sets up the initial state of the swarm.
+        if self.faults and self.faults[-1].start >= 0:
+            for series in services:
+                series.start_impact(t)
 
     def _on_node_record(self, record: TraceRecord) -> None:
         name = record.get("subject")

@@ -44,6 +44,28 @@ def format_table(run):
 # ── the result ───────────────────────────────────────────────────────────────────────────────
 
 
+def test_a_fault_before_the_first_convergence_starts_the_count():
+    run = simswarm.run(
+        {
+            "simswarm": 1,
+            "cluster": {"managers": 3, "workers": 2},
+            "images": {"web:1": {"pull": "25s"}},
+            "stack": {"services": {"web": {"image": "web:1", "deploy": {"replicas": 5}}}},
+            "events": [{"id": "outage", "at": "20s", "crash": "leader"}],
+            "expect": [{"converged": {"after": "outage", "within": "90s"}}],
+        }
+    )
+    impact = run.result["impact"]["web"]
+    assert (impact["lowest"], impact["nodes_before"]) == (0, {})
+    assert impact["seconds_too_few"] == pytest.approx(run.expectations[0].measured, abs=1)
+
+
+def test_a_service_that_is_created_after_a_fault_counts_from_its_creation():
+    create = {"at": "2s", "docker": "service create --detach --name late --replicas 3 app:1"}
+    run = run_service({}, {"at": "1s", "crash": "w1"}, create, until="60s")
+    assert run.result["impact"]["late"]["seconds_too_few"] > 5
+
+
 def test_a_dip_counts_from_the_crash_although_the_managers_notice_it_later():
     run = run_service({}, {"at": "10s", "crash": "running(app)"})
     old, new = sorted(run.result["services"]["app"]["tasks"], key=lambda task: task["created"])
@@ -132,7 +154,9 @@ def test_the_impact_is_what_the_engines_themselves_hold(example):
         for name, host in world.hosts.items():
             containers |= dict.fromkeys(host.engine.containers.values(), name)
     runner.play()
-    result = runner.finish().result
+    run = runner.finish()
+    result = run.result
+    faults = [record.t_ns for record in run.trace if record.kind == "fault.begin"]
     end = round(result["simulated_seconds"] * SECOND)
 
     for service, replicas in (("web", 4), ("db", 1)):
@@ -145,9 +169,19 @@ def test_the_impact_is_what_the_engines_themselves_hold(example):
                     changes[max(0, until - world.origin)] -= 1
                 else:
                     nodes[node] += 1
-        times = sorted(changes)
+        specs = (record for record in run.trace if record.kind == "service.spec")
+        created = next((spec.t_ns for spec in specs if spec.get("service") == service), 0)
+        latest_start = max(faults[0], created) if faults else end
+        times = sorted({*changes, latest_start})
         counts = list(accumulate(changes[t] for t in times))
-        first = next((i for i, count in enumerate(counts) if count >= replicas), None)
+        first = next(
+            (
+                i
+                for i, count in enumerate(counts)
+                if count >= replicas or (faults and times[i] == latest_start)
+            ),
+            None,
+        )
         impact = result["impact"][service]
         assert impact["nodes_after"] == nodes
         if first is None:
@@ -167,7 +201,7 @@ def test_the_table_the_plot_the_viewer_and_availability_agree(name):
     run = simswarm.run(name)
     impacts = run.result["impact"]
     history = RunHistory(run.trace)
-    starts = {service: history.services[service].complete_at or 0 for service in impacts}
+    starts = {service: history.services[service].impact_start or 0 for service in impacts}
     table = format_table(run)
     assert max(map(len, table), default=0) <= 100
     plotted = run.plot("tasks").rows

@@ -133,9 +133,9 @@ def _join_commands_with_errors(lines: Iterable[Line]) -> list[Line]:
 def _pack_series(series: ServiceSeries) -> list[tuple[int, int, int]]:
     """Return the time, and the numbers of healthy and desired containers, for each change.
 
-    As in the result's `impact`, nothing counts as missing until the first deploy is complete.
+    As in the result's `impact`, nothing counts as missing during a first deploy without faults.
     """
-    start = series.complete_at or 0
+    start = series.impact_start or 0
     return [
         (to_milliseconds(t), healthy, desired if t >= start else healthy)
         for t, healthy, desired, _ in series.counts
