@@ -189,7 +189,8 @@ def _read_table(folder: Path) -> Table:
         row["notes"] = notes.get((row.get("cell", ""), row.get("seed", "")), [])
     scenario = _read_scenario(folder)
     warnings = _read_warnings(folder)
-    return Table(folder.name, tuple(grid), tuple(measures), rows, scenario, warnings)
+    name = folder.name if scenario is None else scenario.name
+    return Table(name, tuple(grid), tuple(measures), rows, scenario, warnings)
 
 
 def _read_warnings(folder: Path) -> list[str]:

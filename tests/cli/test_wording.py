@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 import simswarm
@@ -70,6 +72,16 @@ def test_diff_and_plot_report_what_a_run_does_not_have(tmp_path, monkeypatch, ca
     assert "None" not in output
     assert run(["plot", "last", "--kind", "requests"]) == 2
     assert "this run has no requests; add `traffic`" in capsys.readouterr().err
+
+
+def test_diff_shows_the_unit_of_each_measurement(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    for seconds in (0, 1):
+        expect = f"expect: [{{name: late, eventually: time > {seconds}, within: 5s}}]"
+        (tmp_path / "a.yaml").write_text(SMALL + expect)
+        run(["run", "a.yaml", "-q", "--seed", str(seconds)])
+    assert run(["diff", "--last"]) == 0
+    assert re.search(r"late +pass [\d.]+ s -> pass [\d.]+ s\n", capsys.readouterr().out)
 
 
 def test_a_misspelled_demo_gets_a_suggestion_first(capsys):

@@ -131,7 +131,7 @@ def test_the_viewer_labels_each_fault_with_its_sentence():
     builder = RunDataBuilder(run.scenario)
     builder.add(run.trace)
     assert builder.build(END * SECOND)["faults"] == [
-        (1000, 2000, "w1 freezes"),
+        (1000, 2000, "dockerd on w1 hangs; its containers keep running"),
         (2000, None, "w1 loses power"),
         (3000, None, "the network splits: w2 | m1 w1"),
     ]

@@ -100,7 +100,7 @@ def test_a_leader_that_is_not_replaced_is_reported_at_the_end():
             ),
             "w1 can't rejoin: the certificate has expired",
         ),
-        (("w1", "process.pause", {}), "w1 freezes"),
+        (("w1", "process.pause", {}), "dockerd on w1 hangs; its containers keep running"),
         (("w1", "process.resume", {}), "w1 resumes"),
         (("w1", "process.restart", {}), "w1 has booted"),
         (("", "network.partition", {"groups": ("m1,m2", "m3")}), "the network splits: m1 m2 | m3"),

@@ -37,3 +37,14 @@ def test_a_value_that_only_loosely_resembles_a_choice_gets_all_choices():
     (problem,) = raised.value.problems
     assert problem.hint.startswith("one of: ")
     assert "rollback_completed" in problem.hint
+
+
+@pytest.mark.parametrize("action", ["kill: api.2", "crash: api.2", "crash: {target: api.2}"])
+def test_crashing_a_task_suggests_the_container_action(action):
+    text = "simswarm: 1\nstack: {services: {api: {image: api, deploy: {replicas: 2}}}}\n"
+    with pytest.raises(ScenarioErrors) as raised:
+        load_scenario(f"{text}events: [{{at: 9s, {action}}}]", runnable=True)
+    (problem,) = raised.value.problems
+    suggested = "container: {target: api.2, exit: 137}"
+    assert suggested in problem.hint
+    load_scenario(f"{text}events: [{{at: 9s, {suggested}}}]", runnable=True)

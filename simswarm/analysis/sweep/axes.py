@@ -81,6 +81,8 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
             return Axis("changes of leader", check.leader_changes, qualifier="changes")
         case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
+        case expect.Converged():
+            return Axis("convergence time (s)", seconds(check.within), "s")
         case expect.DeadlineExpectation() | expect.Eventually():
             title = f"seconds until '{measure}' holds"
             return Axis(title, seconds(check.within), "s", f"{measure} (seconds)")

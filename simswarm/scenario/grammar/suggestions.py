@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Collection, Iterable
+import re
+from collections.abc import Collection, Mapping
 
 from simswarm.scenario.grammar.forms import invalid
 
@@ -52,6 +53,13 @@ def suggest_key(unknown: str, valid: Collection[str]) -> str:
     return f"did you mean '{key}'?" if key else ""
 
 
+def suggest_container_action(target: object) -> str | None:
+    """Return a hint if the target of a crash looks like a task, such as `api.2`."""
+    if isinstance(target, str) and re.fullmatch(r"[\w-]+\.[mw]?[0-9]+", target):
+        return f"to kill a task's container, write 'container: {{target: {target}, exit: 137}}'"
+    return None
+
+
 def _find_intended_key(unknown: str, valid: Collection[str]) -> str:
     for key, synonyms in SYNONYMS.items():
         if key in valid and unknown.lower() in synonyms:
@@ -60,14 +68,14 @@ def _find_intended_key(unknown: str, valid: Collection[str]) -> str:
 
 
 def explain_missing_choice(
-    message: str, choices: Collection[str], present: Iterable[object], valid: Collection[str]
+    message: str, choices: Collection[str], present: Mapping[str, object], valid: Collection[str]
 ) -> Exception:
     """Return the error for a missing required key, pointing at an unknown key if there is one.
 
     Args:
         message: The requirement, such as `an event needs one action`.
         choices: The alternative keys, one of which is required.
-        present: The keys that the mapping contains.
+        present: The mapping as written.
         valid: All keys that the mapping may contain.
     """
     unknown = [key for key in map(str, present) if key not in valid and not key.startswith("x-")]
@@ -81,4 +89,6 @@ def explain_missing_choice(
     # Of `duration` and `kill`, blame `kill`, although `duration` is spelt like `drain`.
     blamed = next(filter(resembles_a_choice, unknown), unknown[-1])
     hint = suggest_key(blamed, choices) or listed
+    if _find_intended_key(blamed, choices) == "crash":
+        hint = suggest_container_action(present.get(blamed)) or hint
     return invalid("E110", f"unknown key '{blamed}': {message}", hint, key=blamed)

@@ -47,3 +47,9 @@ def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
     figure = (tmp_path / "up.svg").read_text()
     assert "limit 5 s" in figure
     assert "seconds until 'up' holds" in figure
+    assert "limits: up" in figure
+
+
+def test_the_axis_of_converged_is_the_convergence_time():
+    scenario = simswarm.load_scenario(find_scenario("leader-crash"))
+    assert build_axis(scenario, "converged").title == "convergence time (s)"
