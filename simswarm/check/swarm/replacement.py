@@ -18,6 +18,7 @@ The number of tasks per slot is checked in `tasks.py`, and update parallelism in
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from itertools import dropwhile
 from typing import TypeVar
@@ -228,12 +229,18 @@ class RestartsFollowPolicy(HistoryInvariant):
         """Discard the restart counts that a new leader doesn't recover.
 
         A new leader considers only a slot's highest spec version, even after a rollback (swarmkit
-        manager/orchestrator/taskinit, CheckTasks).
+        manager/orchestrator/taskinit, CheckTasks). It counts the stored tasks of that version, of
+        which the reaper may have deleted one in favor of an older task that ended later.
         """
+        stored = Counter[tuple[SlotKey, int | None]]()
         for task in (*self._history.tasks.values(), *self._history.deleted):
             recorded = self._restarts.get(get_slot_key(task))
             if recorded is not None and (task.spec_version or 0) > (recorded[0] or 0):
                 del self._restarts[get_slot_key(task)]
+            stored[get_slot_key(task), task.spec_version] += task not in self._history.created
+        for slot, (version, times) in self._restarts.items():
+            recovered = max(0, stored[slot, version] - 1)  # The first task isn't a restart.
+            del times[: max(0, len(times) - recovered)]
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         if self._elections != self._history.elections():

@@ -83,6 +83,8 @@ class _TrackedUpdate:
     """Task id → when it started running."""
     failed: list[tuple[Instant, Instant]] = field(default_factory=list)
     """The (start time, failure time) of each failed task. Both are equal if the task never ran."""
+    has_unstarted_task: bool = False
+    """True if a new task ended or was shut down before it ran, as on a node that is lost."""
 
 
 class UpdateStatesChangeInOrder(HistoryInvariant):
@@ -350,6 +352,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             self._record_failure(run, task, self._history.now)
         if state >= TaskState.RUNNING or not is_desired(task):
             del run.starting[task.id]
+            run.has_unstarted_task |= state != TaskState.RUNNING
             run.last = self._history.now
             if state >= TaskState.RUNNING:
                 run.delayed.append(run.last)
@@ -383,7 +386,8 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 self.fail(f"update of {service.spec.name} {message}")
             # A start-first update keeps the old task if the new task fails to start.
             # `_check_failure_ratio` checks whether that failure should have stopped the update.
-            if not (run.failed and get_update_config(old_service).order == UpdateOrder.START_FIRST):
+            starts_first = get_update_config(old_service).order == UpdateOrder.START_FIRST
+            if not (starts_first and (run.failed or run.has_unstarted_task)):
                 self._check_no_outdated_tasks(service, get_update_config(old_service))
             if get_update_state(service) == UpdateState.COMPLETED:
                 self._check_failure_ratio(service, get_update_config(old_service), run.failed)
