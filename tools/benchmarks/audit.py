@@ -31,7 +31,7 @@ class Cost(NamedTuple):
 
 def measure(stack: Path) -> Cost:
     """Audit a stack in a new process, and return the cost."""
-    before = _get_child_cpu_seconds()
+    before = get_child_cpu_seconds()
     with tempfile.TemporaryDirectory() as folder:
         arguments = ["--format", "json", "audit", str(stack), "--jobs", "1", "--out", folder]
         done = subprocess.run(
@@ -40,10 +40,11 @@ def measure(stack: Path) -> Cost:
     # Only a pass and a failure are results; an incomplete audit would be too cheap.
     if done.returncode not in (0, 1) or not done.stdout:
         raise SystemExit(f"the audit of {stack} ended with code {done.returncode}:\n{done.stderr}")
-    return Cost(_get_child_cpu_seconds() - before, json.loads(done.stdout)["runs"])
+    return Cost(get_child_cpu_seconds() - before, json.loads(done.stdout)["runs"])
 
 
-def _get_child_cpu_seconds() -> float:
+def get_child_cpu_seconds() -> float:
+    """Return the CPU time of the child processes that have ended so far."""
     times = os.times()
     return times.children_user + times.children_system
 

@@ -1,0 +1,64 @@
+"""Compare the CPU time of everyday commands with that in another checkout.
+
+    python -m tools.benchmarks.commands DIRECTORY [--rounds 5]
+
+The commands read the README's files. The two checkouts take turns, in new processes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from tools.benchmarks.audit import get_child_cpu_seconds
+
+ROOT = Path(__file__).parents[2]
+COMMANDS = (
+    "run outage.yaml",
+    "sweep outage.yaml --seeds 1..10 --grid cluster.managers=3,5,7 -j 1",
+    "audit stack.yml --fix fixes.yml -j 1",
+    "hunt outage.yaml --set expect=[] --seeds 1..20 -j 1",
+)
+
+
+def measure(command: str, checkout: Path) -> float:
+    """Run a command with the package of a checkout, and return its CPU time in seconds."""
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    before = get_child_cpu_seconds()
+    with TemporaryDirectory() as directory:
+        for name, text in re.findall(r"```yaml\n# (\S+)\n(.*?)```", readme, re.DOTALL):
+            Path(directory, name).write_text(text, encoding="utf-8")
+        done = subprocess.run(
+            [sys.executable, "-m", "simswarm", *command.split()],
+            cwd=directory,
+            env=os.environ | {"PYTHONPATH": str(checkout.resolve())},
+            capture_output=True,
+            text=True,
+        )
+    if done.returncode not in (0, 1):  # Only a pass and a failure are complete results.
+        raise SystemExit(f"'{command}' ended with code {done.returncode}:\n{done.stderr}")
+    return get_child_cpu_seconds() - before
+
+
+def main() -> None:
+    """Run the command."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("other", type=Path, help="the checkout to compare with")
+    parser.add_argument("--rounds", type=int, default=5, help="runs of each command and checkout")
+    options = parser.parse_args()
+    if not (options.other / "simswarm").is_dir():
+        parser.error(f"expected a checkout of simswarm in {options.other}")
+    for command in COMMANDS:
+        rounds = range(options.rounds)
+        ratios = [measure(command, ROOT) / measure(command, options.other) for _ in rounds]
+        print(f"{median(ratios):.2f} ({min(ratios):.2f}..{max(ratios):.2f})  {command}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
