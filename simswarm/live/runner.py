@@ -77,6 +77,8 @@ SETTLING_PERIOD: Duration = 100 * MILLISECOND
 """The interval between recovery checks after an unplanned fault of the local machine."""
 SETTLED: Duration = SECOND
 """The time for which the swarm must stay converged to count as recovered."""
+WORK_LIMIT: Duration = 10 * 60 * SECOND
+"""The maximum time by which work under way prolongs a run for which a person waits."""
 TAKE_OVER_SECONDS = 30.0
 """The timeout for taking over a swarm whose watchdog is restarting a node."""
 INTERRUPTED = "the run was interrupted"
@@ -113,6 +115,7 @@ class RealTimeRunner(ScenarioRunner):
         self._traffic: LiveTraffic | None = None
         # Only simulated nodes can share objects.
         super().__init__(scenario, RunOptions(until=until, shares_objects=False))
+        self.length.work_limit = WORK_LIMIT
         if world.fleet is not None:
             world.fleet.links.zones = {
                 machine.name: machine.zone for machine in scenario.cluster.machines

@@ -47,7 +47,7 @@ def test_services_that_were_hit_are_not_called_undisturbed(event, after):
 def test_convergence_names_the_node_that_registered_last():
     run = run_event("crash: leader")
     (converged,) = run.expectations
-    *_, last = (record for record in run.trace if record.kind == "node.state")
+    *_, last = (record for record in run.trace.records("node.state") if record.get("to") == "ready")
     node = last.get("subject")
     assert f"waited until {last.t:.1f} s for {node} to become ready" in converged.message
 

@@ -59,12 +59,12 @@ def test_a_placement_with_a_deadline_follows_a_task_that_moves(allowed, verdict)
 
 def test_a_failed_placement_names_the_forbidden_node():
     result = check("placement: {service: web, only: w1}", constraint="node.hostname==w2")
-    assert (result.verdict, result.message.rpartition("; ")[2]) == ("fail", "found on w2")
+    assert (result.verdict, result.message.split("; ")[1]) == ("fail", "found on w2")
 
 
 @pytest.mark.parametrize("timing", ["", "during: down..end", "after: down + 1s, within: 5s"])
-@pytest.mark.parametrize(("crashed", "verdict"), [("all", "undecided"), ("m1", "pass")])
-def test_managers_without_a_leader_cannot_confirm_that_tasks_run(timing, crashed, verdict):
+@pytest.mark.parametrize(("crashed", "verdict"), [("all", "fail"), ("m1", "pass")])
+def test_the_containers_decide_while_the_managers_have_no_leader(timing, crashed, verdict):
     running = f"running: {{service: web, exactly: 1, {timing}}}"
     assert check(running, f"{{id: down, at: 10s, crash: {crashed}}}").verdict == verdict
 
@@ -110,4 +110,29 @@ def test_a_spread_that_holds_only_while_a_node_is_absent_does_not_pass():
         constraint="node.role==worker",
         replicas=4,
     )
-    assert result.verdict == "undecided"
+    assert result.verdict == "fail"
+
+
+@pytest.mark.parametrize(
+    "expectation",
+    [
+        "running: {service: web, at_most: 1, %s}",
+        "placement: {service: web, never: w1, during: end, %s}",
+    ],
+)
+def test_a_container_behind_a_partition_counts_unless_the_managers_view_is_asked_for(expectation):
+    def judge(seen_by):
+        return simswarm.run(f"""
+simswarm: 1
+begin: converged
+cluster: {{managers: 1, workers: 2}}
+stack: {{services: {{web: {{image: nginx}}}}}}
+copy: {{services: {{web: {{tasks: [w1]}}}}}}
+events: [{{at: 1s, partition: [[w1]]}}]
+expect: [{expectation % seen_by}]
+""").expectations[0]
+
+    assert judge("seen_by: managers").verdict == "pass"
+    result = judge("")
+    assert result.verdict == "fail"
+    assert result.message.endswith("engines, only because of containers on cut-off nodes (w1)")

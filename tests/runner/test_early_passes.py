@@ -25,8 +25,8 @@ expect: [converged: {settings}]
     assert any("before the first fault" in note for note in run.result["warnings"]) == has_note
 
 
-@pytest.mark.parametrize(("seen_by", "has_note"), [("managers", True), ("engines", False)])
-def test_a_count_that_passes_before_swarm_notices_a_crash_gets_a_note(seen_by, has_note):
+@pytest.mark.parametrize("seen_by", ["both", "managers", "engines"])
+def test_a_count_from_before_a_crash_is_withdrawn_and_its_return_is_measured(seen_by):
     run = simswarm.run(f"""\
 simswarm: 1
 cluster: {{managers: 1, workers: 1}}
@@ -35,7 +35,9 @@ begin: converged
 events: [{{id: loss, at: 1s, crash: w1}}]
 expect: [running: {{service: web, at_least: 2, after: loss, within: 40s, seen_by: {seen_by}}}]
 """)
-    assert any("already true" in note for note in run.result["warnings"]) == has_note
+    assert run.verdict == "pass"
+    shortage = run.result["impact"]["web"]["seconds_too_few"]
+    assert run.expectations[0].measured == pytest.approx(shortage, abs=0.2)
 
 
 @pytest.mark.parametrize(("code", "verdict"), [(0, "pass"), (1, "fail")])
@@ -57,7 +59,7 @@ def test_the_state_before_a_command_does_not_satisfy_a_check_after_it(code, verd
     assert result.measured != 0
 
 
-@pytest.mark.parametrize(("condition", "verdict"), [("none", "undecided"), ("any", "pass")])
+@pytest.mark.parametrize(("condition", "verdict"), [("none", "fail"), ("any", "pass")])
 def test_a_state_that_a_fault_ends_permanently_does_not_pass(condition, verdict):
     deploy = f"{{restart_policy: {{condition: {condition}}}}}"
     run = simswarm.run(
@@ -72,13 +74,13 @@ def test_a_state_that_a_fault_ends_permanently_does_not_pass(condition, verdict)
     assert run.verdict == verdict
 
 
-def test_a_count_that_is_already_true_at_a_later_fault_gets_a_note_too():
+def test_a_count_that_is_already_true_at_a_later_fault_is_withdrawn_after_the_deadline():
     run = simswarm.run("""\
 simswarm: 1
 cluster: {managers: 1, workers: 2}
 stack: {services: {web: {image: nginx, deploy: {replicas: 3}}}}
 begin: converged
 events: [{at: 1s, crash: w1}, {id: second, at: 2s, crash: w2}]
-expect: [running: {service: web, at_least: 3, after: second, within: 5s}]
+expect: [running: {service: web, at_least: 3, seen_by: managers, after: second, within: 5s}]
 """)
-    assert any("already true" in note for note in run.result["warnings"])
+    assert run.verdict == "fail"

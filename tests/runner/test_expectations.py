@@ -110,7 +110,14 @@ class Stage:
         )
 
     def start(self, number: int, node: str = "w1") -> None:
-        self.record(node, "engine.container", task=f"t{number}", service="web", action="start")
+        self.record(
+            node,
+            "engine.container",
+            task=f"t{number}",
+            service="web",
+            image=self.image,
+            action="start",
+        )
 
     def die(self, number: int, node: str = "w1") -> None:
         self.record(node, "engine.container", task=f"t{number}", service="web", action="die")
@@ -332,7 +339,10 @@ def test_running_over_a_window_reports_the_minimum_its_time_and_duration(stage):
     stage.look()
     outcome = stage.end(90)
     assert outcome.verdict == "fail"
-    assert outcome.message == "3 -> 1 at 30.4 s for 6.1 s (at least 2, margin -1)"
+    assert (
+        outcome.message
+        == "3 -> 1 at 30.4 s for 6.1 s (at least 2, margin -1); seen by the managers"
+    )
     assert (outcome.measured, outcome.margin, outcome.at_ns) == (1, -1.0, 30_400_000_000)
 
 
@@ -393,7 +403,8 @@ def test_spread_counts_domains_without_tasks(stage):
         stage.up(number, 1)
     assert measure_count(by_zone, stage.view, None) == 3
     assert measure_count(by_node, stage.view, None) == 3
-    stage.task(3, TaskState.RUNNING, "n2")
+    stage.die(3)
+    stage.up(3, 2)
     assert measure_count(by_zone, stage.view, None) == 1
 
 

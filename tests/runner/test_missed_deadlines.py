@@ -140,7 +140,9 @@ UPDATE_WAITS = {
 def test_both_expectations_say_what_an_update_waits_for(case):
     events, options, subject, quirks = UPDATE_WAITS[case]
     for result in run(*events, **options).expectations:
-        assert re.search(f"waits for {subject}$", result.message), result.message
+        assert re.search(f"(waits|missed while waiting) for {subject}$", result.message), (
+            result.message
+        )
         assert result.quirks == quirks
 
 
@@ -189,7 +191,7 @@ SERVICE_WAITS = {
 def test_converged_says_what_a_service_waits_for(case):
     events, options, subject, quirks = SERVICE_WAITS[case]
     result = run(*events, **options).expectations[1]
-    assert re.search(f"waits for {subject}$", result.message), result.message
+    assert re.search(f"(waits|missed while waiting) for {subject}$", result.message), result.message
     assert result.quirks == quirks
 
 
@@ -234,6 +236,6 @@ def test_the_story_has_one_line_for_several_lost_tasks():
 def test_a_leader_that_cannot_be_inspected_leaves_the_ordinary_causes(monkeypatch):
     monkeypatch.setattr(ClusterView, "find_simulated_node", lambda self, name: None)
     slow = run(release(), images="'web:2': {pull: 5m}").expectations[0]
-    assert slow.message.startswith("still updating: waits for web.1, which is preparing")
+    assert "missed while waiting for web.1, which is preparing" in slow.message
     lost = run(CRASH, release()).expectations[0]
     assert (lost.message, lost.quirks) == ("updating instead of completed within 40 s", ())

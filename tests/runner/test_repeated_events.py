@@ -168,7 +168,7 @@ def test_a_crash_at_the_last_instant_is_skipped():
 def test_a_doubtful_occurrence_prevents_a_pass():
     head = WEB.replace("managers: 1", "managers: 3")
     events = f"{TICK}, {{at: 29s, crash: all}}"
-    result = judge(head, events, "running: {service: web, at_least: 1, after: tick, within: 5s}")
+    result = judge(head, events, "{eventually: services.web.running >= 1, after: tick, within: 5s}")
     assert result.verdict == "undecided"
     assert result.message.startswith("occurrence 3 ")
 

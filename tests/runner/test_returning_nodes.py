@@ -43,14 +43,14 @@ def test_a_spread_is_measured_until_the_returned_node_has_its_tasks():
 def test_a_run_that_ends_while_the_node_boots_is_undecided():
     (result,) = run(RESTART, SPREAD, until="42s").expectations
     assert result.verdict == "undecided"
-    assert "while w2 was returning" in result.message
+    assert "before Swarm knew the state of w2" in result.message
 
 
 @pytest.mark.parametrize(
     ("condition", "verdict"),
     [
-        ("services.web.min_per_node == 2", "undecided"),
-        ("services.web.running == 8", "undecided"),
+        ("services.web.min_per_node == 2", "fail"),
+        ("services.web.running == 8", "fail"),
         ("services.web.running == 6", "pass"),
         ("services.web.running > services.web.healthy", "pass"),
         ("nodes.w2.up", "pass"),
@@ -67,13 +67,15 @@ def test_an_event_that_only_observes_does_not_explain_the_end_of_a_state(other):
     )
     expectation = "eventually: services.web.running == 1, after: kill, within: 10s"
     done = run(events, expectation, deploy="{restart_policy: {condition: none}}")
-    assert done.expectations[0].verdict == "undecided"
+    assert done.expectations[0].verdict == "fail"
 
 
 def test_an_event_before_swarm_notices_a_crash_does_not_explain_the_end_of_a_state():
     events = "{id: loss, at: 20s, crash: w2}, {at: 22s, docker: node update --label-add a=b w1}"
-    expectation = "running: {service: web, at_least: 3, after: loss, within: 40s}"
-    assert run(events, expectation, deploy="{mode: global}").expectations[0].verdict == "undecided"
+    expectation = (
+        "running: {service: web, at_least: 3, seen_by: managers, after: loss, within: 40s}"
+    )
+    assert run(events, expectation, deploy="{mode: global}").expectations[0].verdict == "fail"
 
 
 def test_the_verdict_and_the_note_name_the_node_that_a_global_service_has_left():

@@ -150,10 +150,10 @@ def test_without_an_end_a_run_lasts_until_it_has_converged():
 
 
 @pytest.mark.slow
-def test_a_run_that_never_converges_ends_a_minute_after_the_last_event():
+def test_a_run_that_never_converges_ends_a_minute_after_one_more_restart():
     missing = {"images": {"nginx": {"pull": "missing"}}}
     run = simswarm.run(small("events: [{at: 10s, note: hello}]", **missing))
-    assert run.result["simulated_seconds"] == 70.0
+    assert run.result["simulated_seconds"] == 75.0
 
 
 def test_until_ends_a_run_and_leaves_unfinished_expectations_undecided():

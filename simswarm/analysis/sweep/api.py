@@ -50,8 +50,6 @@ def sweep(
     """Run a scenario for every seed and every combination of grid values, in parallel.
 
     `seeds`, `grid` and `measure` each override the same key of the scenario's `sweep` section.
-    Unless the scenario sets `until`, a run continues until all its measured times are known, for up
-    to 30 simulated minutes after the last event.
 
     Args:
         source: The scenario, in any form that `simswarm.run` accepts.

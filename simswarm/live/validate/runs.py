@@ -14,10 +14,8 @@ from simswarm.live.containers import describe_real_images
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
 from simswarm.parallel.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
-from simswarm.runner.measuring import measure_durations_past_end
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle, BundleError
-from simswarm.runner.results.result import serialize_expectation
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import shorten_image_name
@@ -223,8 +221,5 @@ def simulate_in_process(lock: str, seeds: Sequence[int]) -> list[Sample]:
     for seed in seeds:
         run = play(scenario, RunOptions(seed=seed, digest=False))
         spans = measure_spans(run._records)
-        expectations = list(map(serialize_expectation, measure_durations_past_end(scenario, run)))
-        samples.append(
-            _build_sample(run.result | {"expectations": expectations}, read_run_history(run), spans)
-        )
+        samples.append(_build_sample(run.result, read_run_history(run), spans))
     return samples

@@ -47,8 +47,6 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
 NO_CAPACITY = "no capacity is set, so latency doesn't depend on load"
-RECOVERY_TIME: Duration = 2 * SECOND
-"""The time without a failed request after which a run that counts them may end."""
 
 
 class Measurement(NamedTuple):
@@ -240,22 +238,9 @@ class AvailabilityChecker(AlwaysChecker):
         self._update_failure_series()
         flows = self._evaluated_flows
         is_down = (self._own if flows else self._inferred).since is not None
-        is_down |= any(
-            flow.failures.since is not None or flow.log.has_stalled_request() for flow in flows
-        )
-        if self.check.failed_requests is not None:
-            # In a partial outage, the latest request may well have succeeded.
-            is_down |= any(flow.log.has_failed_within(RECOVERY_TIME) for flow in flows)
-        if not is_down:
+        if not is_down and all(flow.failures.since is None for flow in flows):
             return None
         return 0 if self.verdict is not None else self.check.max_downtime or 0
-
-    def is_measuring(self) -> bool:
-        """Return True if the downtime being measured is still ongoing."""
-        if not self.has_evaluated or not self.check.measures_downtime:
-            return False
-        self._update_failure_series()
-        return self._is_still_down(self.view.now)
 
     def count_in_flight_requests(self, end_of_run: Instant) -> int:
         """Count the requests that were sent in the expectation's window and are still in flight.

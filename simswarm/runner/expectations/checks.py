@@ -17,6 +17,7 @@ from simswarm.runner.expectations.checker import (
     ExpectationChecker,
     ExpectationResult,
     StateChecker,
+    add_to_failure,
     seconds,
 )
 from simswarm.runner.expectations.converged import ConvergedChecker
@@ -97,12 +98,6 @@ def _describe_values(condition: Condition, view: ClusterView) -> str:
     return ", ".join(descriptions)
 
 
-def _add_values_to_failure(outcome: ExpectationResult, values: str) -> ExpectationResult:
-    if outcome.verdict != "fail" or not values:
-        return outcome
-    return replace(outcome, message=f"{outcome.message}; {values}")
-
-
 class ConditionHoldsChecker(AlwaysChecker):
     """Checks that a condition is true (`always`, `at_end`) or false (`never`) during a window."""
 
@@ -124,7 +119,7 @@ class ConditionHoldsChecker(AlwaysChecker):
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result, with the values that made the condition fail."""
-        return _add_values_to_failure(self.outcome(), self._values_at_failure)
+        return add_to_failure(self.outcome(), self._values_at_failure)
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the condition had the right value only in an outdated view."""
@@ -212,12 +207,15 @@ class BecomesTrueChecker(StateChecker):
         """Return True if the condition holds."""
         return bool(self.check.condition.evaluate(build_variables(self.view)))
 
-    def counts_tasks(self) -> bool:
-        """Return True if the condition reads the managers' counts of running tasks."""
+    @cached_property
+    def counted_services(self) -> list[str]:
+        """The services whose running tasks the condition counts in the managers' view."""
         paths = [path.parts for path in self.check.condition.paths]
-        names = {parts[2] for parts in paths if parts[0] == "services" and len(parts) > 2}
+        read = [parts[1:3] for parts in paths if parts[0] == "services" and len(parts) > 2]
         # A condition that also reads `healthy` compares the two views deliberately.
-        return "healthy" not in names and not names.isdisjoint(_RUNNING_COUNTS)
+        if any(variable == "healthy" for _, variable in read):
+            return []
+        return [service for service, variable in read if variable in _RUNNING_COUNTS]
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether the condition holds."""
@@ -238,7 +236,7 @@ class BecomesTrueChecker(StateChecker):
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result, with the values at the time of the failure."""
-        return _add_values_to_failure(self.outcome(), self._values_at_failure)
+        return add_to_failure(self.outcome(), self._values_at_failure)
 
 
 # ── the others ───────────────────────────────────────────────────────────────────────────────
@@ -337,9 +335,7 @@ class LeaderElectedChecker(EventuallyChecker):
             window = f"from {seconds(self.start or 0)} to {end}"
             message = f"no election was needed {window}; {leader} was the leader"
             return replace(outcome, message=message + self._describe_brief_election())
-        return _add_values_to_failure(
-            outcome, f"at {end}, {leader} still led, but without a quorum"
-        )
+        return add_to_failure(outcome, f"at {end}, {leader} still led, but without a quorum")
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Find the first election whose winner hasn't stepped down at once."""
@@ -353,12 +349,8 @@ class LeaderElectedChecker(EventuallyChecker):
         return change.at, f"{change.leader} leads term {change.term}, "
 
     def describe_failure(self) -> str:
-
+        """Return the message for a missed deadline."""
         return "no leader"
-
-    def is_measuring(self) -> bool:
-        """Return True while the swarm needs a leader and the election is still awaited."""
-        return super().is_measuring() and not self.view.has_working_leader()
 
     def has_lower_bound(self) -> bool:
         """Return True if an election is certainly needed; otherwise the time may turn out to be 0.

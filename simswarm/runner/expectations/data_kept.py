@@ -21,7 +21,7 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import expect as model
 from simswarm.scenario.programs.service_data import has_identity_of_node
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Task, TaskState
 
@@ -195,10 +195,6 @@ class DataKeptChecker(AlwaysChecker):
         return bool(storage.node) and self.view.truth.disk_lost_at.get(storage.node) != storage.disk
 
     # ── the end ──────────────────────────────────────────────────────────────────────────────
-
-    def get_extra_run_time(self) -> Duration | None:
-        """Extend the run while a replacement task may still start without its data."""
-        return 0 if self._find_pending_slots() else None
 
     def _find_pending_slots(self) -> list[str]:
         """Return the slots whose task has died, and whose next task may miss its data."""

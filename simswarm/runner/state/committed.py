@@ -22,12 +22,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+from simswarm.check.swarm.committed_history import get_slot_key, is_desired
 from simswarm.docker.update_states import format_update_state, is_rollback_overwritten
 from simswarm.runner.state.addresses import count_free_addresses
 from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.manager.orchestrator.tasks import SlotKey
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.networks import OVERLAY, Attachment, VirtualAddress, extract_service_name
 from simswarm.swarm.model.objects import (
@@ -92,6 +94,8 @@ class ServiceFacts:
     """
     deleted_before_start: dict[str, Task] = field(default_factory=dict)
     """The tasks with the current spec that were deleted before they ran, by id."""
+    exits: dict[SlotKey, list[TaskTimes]] = field(default_factory=dict)
+    """The times of each slot's tasks with the current spec that ended without being told to."""
 
     @property
     def name(self) -> str:
@@ -208,6 +212,8 @@ class CommittedState:
 
     times: dict[str, TaskTimes] = field(default_factory=dict)
     """Task id → the task's timestamps."""
+    changed_at: Instant = 0
+    """The time of the latest commit."""
     cluster: Cluster | None = None
     """The cluster object."""
     foreign_constraints: dict[tuple[str, str], None] = field(default_factory=dict)
@@ -361,6 +367,7 @@ class CommittedState:
 
     def commit(self, changes: Sequence[Change], now: Instant) -> None:
         """Apply the changes of one committed log entry."""
+        self.changed_at = now
         for change in changes:
             item = change.object
             deleted = type(change) is Deleted
@@ -386,6 +393,9 @@ class CommittedState:
 
     def move_origin(self, delay: Duration) -> None:
         """Shift all task timestamps so that t = 0 is `delay` later."""
+        self.changed_at -= delay
+        for service in self.services.values():
+            service.exits.clear()  # The services are ready at t = 0, so none is in a crash loop.
         for times in self.times.values():
             times.created -= delay
             times.started = None if times.started is None else times.started - delay
@@ -408,6 +418,8 @@ class CommittedState:
                 self._update_service_counters(facts, task, -1)
             if service.spec != facts.service.spec:
                 facts.deleted_before_start.clear()
+            if service.spec.task != facts.service.spec.task:
+                facts.exits.clear()
             facts.service = service
             for task in tasks:
                 self._update_service_counters(facts, task, 1)
@@ -506,6 +518,9 @@ class CommittedState:
             self._record_missing_node_address(task)
         elif state > TaskState.RUNNING and times.ended is None:
             times.ended = now
+            service = self.services.get(task.service_id)
+            if service is not None and is_desired(task) and service.is_current(task):
+                service.exits.setdefault(get_slot_key(task), []).append(times)
 
     def _record_missing_node_address(self, task: Task) -> None:
         """Record if a task has started although a full network had no address for its node."""

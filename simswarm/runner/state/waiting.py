@@ -25,6 +25,8 @@ PATIENCE: Duration = 5 * 60 * SECOND
 
 It covers elections, gossip, and tasks that fail until another service is up.
 """
+WORK_LIMIT: Duration = 30 * 60 * SECOND
+"""The maximum time by which work under way prolongs a run."""
 GOSSIP_PATIENCE: Duration = 90 * SECOND
 """The timeout for gossip to settle. Every node syncs its state and tables once in this time."""
 
@@ -79,6 +81,16 @@ def estimate_restart_time(world: World, service: ServiceSpec) -> Duration:
     if isinstance(mode, ReplicatedJob):
         total *= -(-mode.total_completions // max(1, mode.max_concurrent))
     return total
+
+
+def estimate_lifetime(world: World, service: ServiceSpec) -> Duration | None:
+    """Estimate the maximum time after which a container exits by itself; None if it doesn't."""
+    config = sketch_container(service)
+    image = world.registry.get_container_behaviour(config)
+    if exit := image.exit or image.get_default_exit(config):
+        return get_duration_upper_bound(exit.after)
+    forecast = forecast_container(config, image)
+    return None if forecast.exit_code is None else forecast.sleep_time
 
 
 def get_duration_upper_bound(time: object) -> Duration:

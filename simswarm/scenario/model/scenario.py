@@ -143,7 +143,7 @@ class Scenario(SourceLocatedModel):
     """
     until: Annotated[Span, Field(le=LONGEST_RUN)] | None = None
     """The end of the run. By default, the run continues after the last event and window until the
-    swarm converges, or for 60 s more.
+    swarm is at rest.
     """
     stack: StacksField = ()
     """The initial stacks, which are deployed in order, without a name prefix."""

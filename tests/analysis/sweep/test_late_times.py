@@ -1,4 +1,4 @@
-"""Times are measured beyond the usual end of a run, or are reported as true lower bounds."""
+"""Times are measured beyond their deadlines, or are reported as true lower bounds."""
 
 from __future__ import annotations
 
@@ -9,10 +9,8 @@ from simswarm.analysis.sweep.sweep import plan, sample
 from simswarm.live.validate.formatting import format_simulated_cell
 from simswarm.live.validate.prediction import evaluate_predictions
 from simswarm.live.validate.runs import simulate_in_process
-from simswarm.runner.measuring import run_until_measured
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.swarm.base.time import SECOND
 
 SLOW_PULL = """
 simswarm: 1
@@ -43,7 +41,7 @@ def sweep_row(**settings):
 def test_a_sweep_runs_until_the_time_is_known(expectation):
     row = sweep_row(expect=[expectation])
     assert row[next(iter(expectation))] == LATE
-    assert row["extended_until"] < 100
+    assert row["simulated_seconds"] < 100
 
 
 def test_an_explicit_end_is_kept_and_the_bound_excludes_the_stability_window():
@@ -69,7 +67,7 @@ def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
 
 def test_a_downtime_in_a_fixed_window_is_exact():
     row = sweep_row(expect=[{"availability": {**DOWNTIME["availability"], "during": "0s..20s"}}])
-    assert (row["availability"], row.get("extended_until")) == (20, None)
+    assert row["availability"] == 20
 
 
 @pytest.mark.parametrize(
@@ -85,14 +83,14 @@ def test_the_downtime_of_a_flow_is_censored_while_its_requests_fail(until, colum
     assert row[column] == pytest.approx(60 if until else 93, abs=2)
 
 
-def test_the_extension_is_limited():
-    run = run_until_measured(ScenarioRunner(load_scenario(SLOW_PULL)), ["converged"], 80 * SECOND)
-    assert measure(run.result, "converged") == (None, 75)
+def test_a_time_beyond_the_limit_of_a_run_is_a_lower_bound():
+    row = sweep_row(images={"web": {"pull": "1h"}})
+    assert (row["converged"], row["converged.waited"]) == (None, row["simulated_seconds"] - 5)
 
 
 def test_a_swarm_that_keeps_its_leader_waits_for_no_election():
     row = sweep_row(expect=[{"leader_elected": {}}])
-    assert (row["leader_elected"], row.get("extended_until")) == (0, None)
+    assert row["leader_elected"] == 0
 
 
 @pytest.mark.parametrize(

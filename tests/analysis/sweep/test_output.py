@@ -123,7 +123,7 @@ def test_a_violated_invariant_is_a_failed_test_case(monkeypatch):
 
 @pytest.mark.parametrize("expectations", [[], [AVAILABLE]])
 def test_a_bug_in_simswarm_is_no_passed_test_case(monkeypatch, expectations):
-    monkeypatch.setattr("simswarm.analysis.sweep.job.run_until_measured", lambda *_: 1 / 0)
+    monkeypatch.setattr("simswarm.analysis.sweep.job.play", lambda *_: 1 / 0)
     (outcome,) = build_outcomes(sweep_once(*expectations))
     assert outcome.status == "undecided"
     assert "ZeroDivisionError" in outcome.message

@@ -148,6 +148,12 @@ class Container:
         self.started: Instant | None = None
         self.listening = False
         """True while it accepts connections."""
+        self.listens_at: Instant = 0
+        """The earliest time at which its server listens; 0 if it starts none."""
+        self.exits_at: Instant | None = None
+        """The time at which its program will exit by itself, if that is known."""
+        self.turns_unhealthy_at: Instant | None = None
+        """The time at which its health check will give up, if that is known."""
         self.program: Program | None = None
         self.awaits_dependencies = False
         """True until the program's startup dependencies have responded."""
@@ -240,6 +246,10 @@ class Container:
             self.program = new_program(self)
             self.awaits_dependencies = True
         self.healthy = False if self.has_health_check else None
+
+    def expect_exit(self, at: Instant) -> None:
+        """Record a time by which the program will have exited."""
+        self.exits_at = at if self.exits_at is None else min(at, self.exits_at)
 
     def set_health(self, now: Instant, *, healthy: bool) -> None:
         """Record that the container has become healthy or unhealthy."""

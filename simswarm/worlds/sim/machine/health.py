@@ -92,6 +92,8 @@ class HealthMonitor:
 
     def _schedule_health_result(self, ready: Duration | None) -> None:
         age, healthy = predict_first_health_result(self._health_check_config, ready, self.rules)
+        if not healthy:
+            self.container.turns_unhealthy_at = self.env.now + age - self._container_age
         if age > self._container_age:
             self.env.call_in(age - self._container_age, self._report_health, healthy)
         else:

@@ -1,0 +1,194 @@
+"""The four laws for verdicts (docs/reference/conditions.md), as checks of one scenario.
+
+Each check yields a description of every violation.
+"""
+
+from __future__ import annotations
+
+import copy
+import json
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import chdir, redirect_stderr, redirect_stdout
+from io import StringIO
+from itertools import groupby
+from math import inf
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+
+import simswarm
+from simswarm.analysis.sweep.job import run_job
+from simswarm.analysis.sweep.notes import list_checks_not_passed
+from simswarm.analysis.sweep.sweep import plan
+from simswarm.cli.app import run as run_command
+from simswarm.report.history import RunHistory
+from simswarm.runner.interactive import NotConverged
+from simswarm.runner.results.run import Run
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.worlds.sim.machine.containers import LOST
+from tests.laws.scenarios import Document
+
+# ── 1. A longer run agrees ───────────────────────────────────────────────────────────────────
+
+
+def check_longer_run(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Compare a run with one that lasts five minutes longer."""
+    longer = simswarm.run(scenario, until=f"{run.result['simulated_seconds'] + 300:.0f}s")
+    return _compare_verdicts(run, longer)
+
+
+def _compare_verdicts(first: Run, second: Run) -> Iterator[str]:
+    """Describe each expectation that passes in one of two runs, and fails in the other."""
+    shorter, longer = sorted((first, second), key=lambda run: run.result["simulated_seconds"])
+    end = shorter.result["simulated_seconds"]
+    # The control plane is correct, so a violation is a false alarm that depends on the length.
+    yield from (f"'{rule.name}' is violated" for rule in longer.invariants if rule.violations)
+    later = {result.name: result for result in longer.expectations}
+    for result in shorter.expectations:
+        other = later.get(result.name, result)
+        if {result.verdict, other.verdict} != {"pass", "fail"}:
+            continue
+        if other.at > end and _has_later_cycle(longer, end):
+            continue
+        yield (
+            f"{result.name} after {end} s: {result.verdict} ({result.message}); "
+            f"after {longer.result['simulated_seconds']} s: {other.verdict} ({other.message})"
+        )
+
+
+def _has_later_cycle(run: Run, time: float) -> bool:
+    """Return True if tasks of one image have ended by themselves both before and after a time."""
+    ends = [
+        record
+        for record in run._records
+        if record.kind == "task.state" and record.get("to") in ("failed", "rejected", "complete")
+        if record.get("exit_code") != LOST
+    ]
+    before = {record.get("image") for record in ends if 0 < record.t <= time}
+    return any(record.get("image") in before for record in ends if record.t > time)
+
+
+# ── 2. The table agrees ──────────────────────────────────────────────────────────────────────
+
+
+def check_table(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Compare each passing count with the history from which the table of services is drawn."""
+    entries = {entry["name"]: entry for entry in scenario["expect"]}
+    for result in run.expectations:
+        if result.verdict != "pass" or result.kind not in ("running", "spread", "placement"):
+            continue
+        check = entries[result.name][result.kind]
+        first, last = _find_judged_period(check, result.at_ns, run)
+        for since, until, by_node in _list_healthy_containers(run, check["service"]):
+            if since <= last and first < until and not _holds(check, by_node, run):
+                yield f"{result.name} passes, but {dict(by_node)} ran from {since / SECOND} s"
+                break
+
+
+def _find_judged_period(check: Document, passed_at: Instant, run: Run) -> tuple[Instant, Instant]:
+    """Return the first and the last instant about which a pass makes a claim."""
+    if "after" in check or check.get("during") == "end":
+        return passed_at, passed_at
+    event = check.get("during", "").partition("..")[0]
+    return round(run.result["marks"].get(event, 0) * SECOND), passed_at - 1
+
+
+def _list_healthy_containers(run: Run, service: str) -> Iterator[tuple[float, float, Counter[str]]]:
+    """Yield the start and the end of each period, with the healthy containers on each node."""
+    history = RunHistory()
+    since = -inf
+    current = Counter[str]()
+    for time, records in groupby(run._records, key=lambda record: record.t_ns):
+        for record in records:
+            history.on_record(record)
+        running = history.running.values()
+        found = Counter(
+            span.node for span in running if span.service == service and span.is_healthy
+        )
+        if found != current:
+            yield since, time, current
+            since = time
+            current = found
+    yield since, inf, current
+
+
+def _holds(check: Document, by_node: Counter[str], run: Run) -> bool:
+    if "never" in check:
+        return by_node.keys().isdisjoint(check["never"])
+    if "by" in check:
+        return _measure_imbalance(check["by"], by_node, run) <= 1
+    exactly = check.get("exactly")
+    low, high = check.get("at_least", exactly or 0), check.get("at_most", exactly or inf)
+    return low <= by_node.total() <= high
+
+
+def _measure_imbalance(by: str, by_node: Counter[str], run: Run) -> int:
+    """Return the imbalance between the groups with a node that was always up and active."""
+    disturbed = {
+        record.get("subject", record.node)
+        for record in run._records
+        if record.kind == "process.crash" or record.get("to", None) in ("down", "drain")
+    }
+    machines = run.scenario.cluster.machines
+    group_of = {node.name: node.zone if by == "zone" else node.name for node in machines}
+    sizes = Counter(group_of[node] for node in by_node.elements())
+    counted = [sizes[group] for node, group in group_of.items() if node not in disturbed]
+    return max(counted, default=0) - min(counted, default=0)
+
+
+# ── 3. A neutral edit changes nothing ────────────────────────────────────────────────────────
+
+
+def check_neutral_edit(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Drop and reorder expectations, add empty sections, and write out defaults."""
+    edited = copy.deepcopy(scenario)
+    edited["expect"] = random.sample(edited["expect"], random.choice([10, 5, 2, 1]))
+    edited.setdefault("applications", random.choice([{"db": {}}, {"web": {}}, {}]))
+    edited.setdefault("traffic", [])
+    edited["cluster"] |= {"network": "lan", "strategy": "spread", "node": {"boot": "5s"}}
+    edited["stack"]["services"]["db"]["deploy"]["replicas"] = 1
+    for entry in edited["expect"]:
+        entry.get("spread", {})["max_difference"] = 1
+    return _compare_verdicts(run, simswarm.run(edited))
+
+
+# ── 4. The commands agree ────────────────────────────────────────────────────────────────────
+
+
+def check_commands(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Compare the result of `simswarm.run` with that of another way to run the scenario."""
+    command = random.choice([_run_in_sweep, _run_as_cluster, _run_on_command_line])
+    expected = _summarize(run.result)
+    if (found := command(scenario, run)) != expected:
+        yield f"simswarm.run gives {expected}, but {command.__name__} gives {found}"
+
+
+def _summarize(result: Document) -> tuple[str, list[str]]:
+    """Return the verdict of a run, and the names of the checks that haven't passed."""
+    return result["verdict"], list_checks_not_passed(result)
+
+
+def _run_in_sweep(scenario: Document, run: Run) -> tuple[str, list[str]]:
+    (job,) = plan(run.scenario, [run.seed]).build_jobs(1)
+    (row,) = run_job(job)
+    return row["verdict"], row.get("checks_not_passed", [])
+
+
+def _run_as_cluster(scenario: Document, run: Run) -> tuple[str, list[str]]:
+    try:
+        cluster = simswarm.Cluster.load(scenario)
+    except NotConverged:  # This is how `load` reports that a scenario never began.
+        return "fail", ["begin", *(entry["name"] for entry in scenario["expect"])]
+    return _summarize(cluster.finish().result)
+
+
+def _run_on_command_line(scenario: Document, run: Run) -> tuple[str, list[str]]:
+    with TemporaryDirectory() as directory, chdir(directory):
+        Path("scenario.yaml").write_text(json.dumps(scenario), encoding="utf-8")
+        with redirect_stdout(StringIO()) as output, redirect_stderr(StringIO()):
+            run_command(["run", "scenario.yaml", "--format", "json"])
+    return _summarize(json.loads(output.getvalue()))
+
+
+LAWS = (check_longer_run, check_table, check_neutral_edit, check_commands)
