@@ -136,3 +136,16 @@ expect: [{expectation % seen_by}]
     result = judge("")
     assert result.verdict == "fail"
     assert result.message.endswith("engines, only because of containers on cut-off nodes (w1)")
+
+
+@pytest.mark.parametrize(("at", "verdict"), [("20s", "undecided"), ("30s", "fail")])
+def test_the_exemption_of_the_first_deploy_hides_no_fault(at, verdict):
+    run = simswarm.run(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 2}}
+images: {{nginx: {{pull: 25s}}}}
+stack: {{services: {{web: {{image: nginx, deploy: {{replicas: 3}}}}}}}}
+events: [{{at: {at}, crash: w1}}]
+expect: [running: {{service: web, at_least: 3}}]
+""")
+    assert run.verdict == verdict

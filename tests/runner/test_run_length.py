@@ -179,7 +179,11 @@ LATE_EFFECTS = {
     "start-first task on a lost node": (
         [{"at": "9s", "crash": "w2", "for": "30s"}, RELEASE],
         {
-            "deploy": {"replicas": 2, "update_config": {"order": "start-first"}},
+            "deploy": {
+                "replicas": 2,
+                "update_config": {"order": "start-first", "parallelism": 2},
+                "restart_policy": {"delay": "80s"},
+            },
             "copy": {"services": {"web": {"tasks": ["m1", "w1"]}}},
         },
     ),
