@@ -165,7 +165,7 @@ def test_a_run_names_its_real_image_and_trusts_its_health_check(
     services = {
         service: {
             "image": name,
-            "command": "/bin/busybox sleep 600",
+            "command": "/bin/busybox sleep 86400",
             "healthcheck": {"test": ["CMD-SHELL", test], "interval": "1s"},
         }
         for service, test in checks.items()

@@ -177,14 +177,11 @@ LATE_EFFECTS = {
         },
     ),
     "start-first task on a lost node": (
-        [{"at": "9s", "crash": "w2", "for": "30s"}, RELEASE],
+        [{"at": "39s", "crash": "w2", "for": "30s"}, RELEASE | {"at": "40s"}],
         {
-            "deploy": {
-                "replicas": 2,
-                "update_config": {"order": "start-first", "parallelism": 2},
-                "restart_policy": {"delay": "80s"},
-            },
-            "copy": {"services": {"web": {"tasks": ["m1", "w1"]}}},
+            "deploy": {"replicas": 4, "update_config": {"order": "start-first", "parallelism": 4}},
+            "new": {"pull": "80s"},
+            "copy": {"services": {"web": {"tasks": ["m1", "m1", "w1", "w1"]}}},
         },
     ),
 }
