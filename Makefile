@@ -1,12 +1,13 @@
 # The main targets are `make demo` and `make test`. Both install their dependencies in .venv.
-PYTHON ?= python3
+# They look for a supported Python on the PATH. To choose one: make demo PYTHON=python3.12
 VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
 # Many container images set this variable. Every process would then compile the package again.
 unexport PYTHONDONTWRITEBYTECODE
 # worksteal assigns consecutive tests to each worker, so few module-scoped fixtures are built twice.
-PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
+PARALLEL := $(BIN)/python -m pytest -n logical --maxprocesses 8 --dist worksteal
+# These tests run one at a time. tests/conftest.py assigns all of them to the longer suite.
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
 # The longer suite has one part for each use case, and `core` for everything else.
@@ -22,7 +23,7 @@ TESTS.testing  := tests/testing
 TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
 SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 
-.PHONY: demo play test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
+.PHONY: always demo play test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
   site figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
@@ -31,13 +32,11 @@ demo: $(VENV)/.demo
 play: $(VENV)/.play
 	$(BIN)/simswarm play
 
-# Live tests run in real time, so they get a core of their own while lint uses the other core.
 test: $(VENV)/.test
 	$(MAKE) --jobs 2 lint test-quick
 
 test-quick: $(VENV)/.test
-	$(BIN)/python -m pytest -m "not slow" -rs $(REAL_TIME)
-	$(PARALLEL) -m "not slow" -rs $(REAL_TIME:%=--ignore=%)
+	$(PARALLEL) -m "not slow" -rs $(REAL_TIME:%=--ignore=%) tests
 
 test-long: $(VENV)/.test
 	$(SLOW_TESTS) tests
@@ -136,20 +135,21 @@ $(PIP) install --no-deps --no-build-isolation --editable .
 $(BIN)/python -m compileall -q simswarm
 endef
 
-$(VENV)/bin/python:
-	$(PYTHON) -m venv $(VENV)
+# An earlier attempt may have left an unusable environment, so it is checked every time.
+$(VENV)/.created: always
+	@sh tools/create_venv.sh $(VENV) "$(PYTHON)"
 
-$(VENV)/.demo: $(VENV)/bin/python requirements.lock pyproject.toml
+$(VENV)/.demo: $(VENV)/.created requirements.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements.lock
 	$(INSTALL_PACKAGE)
 	touch $@
 
-$(VENV)/.play: $(VENV)/bin/python requirements-play.lock pyproject.toml
+$(VENV)/.play: $(VENV)/.created requirements-play.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements-play.lock
 	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo
 
-$(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
+$(VENV)/.test: $(VENV)/.created requirements-test.lock pyproject.toml
 	$(PIP) install --require-hashes -r requirements-test.lock
 	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo $(VENV)/.play
@@ -157,7 +157,7 @@ $(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
 # The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
 	--no-annotate --no-header --no-emit-index-url --quiet pyproject.toml
-lock: $(VENV)/bin/python
+lock: $(VENV)/.created
 	$(PIP) install uv
 	$(LOCK) --extra build -o requirements.lock
 	$(LOCK) --extra build --extra play -o requirements-play.lock

@@ -10,6 +10,7 @@ import gc
 import importlib
 import os
 import signal
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -24,6 +25,10 @@ os.unsetenv("COLUMNS")
 # With Python's default of 700, garbage collection takes a fifth of the time before the first test.
 gc.set_threshold(50_000)
 
+REAL_TIME_TESTS = ("tests/worlds/live/", "tests/live/test_")
+"""The paths of `REAL_TIME` in the Makefile."""
+PROCESS_TESTS = "tests/lab/process/"
+
 _SLOW = [HealthCheck.too_slow, HealthCheck.data_too_large]
 settings.register_profile(
     "default", deadline=None, derandomize=True, print_blob=True, suppress_health_check=_SLOW
@@ -35,9 +40,12 @@ settings.load_profile("long" if os.environ.get("SIMSWARM_LONG") else "default")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark searches as slow tests too, so that `not slow` leaves them out."""
-    if item.get_closest_marker("soak"):
+    """Assign searches and tests of processes to the longer suite, and skip what needs Linux."""
+    is_real_time = item.nodeid.startswith(REAL_TIME_TESTS)
+    if is_real_time or item.nodeid.startswith(PROCESS_TESTS) or item.get_closest_marker("soak"):
         item.add_marker("slow")
+    if is_real_time and sys.platform != "linux":
+        item.add_marker(pytest.mark.skip(reason="the live backend needs Linux"))
 
 
 def pytest_collection_finish() -> None:

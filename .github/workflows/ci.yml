@@ -13,7 +13,43 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # The README's two commands, without root, and with the limits of a laptop.
   test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    env:
+      LANG: C
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          path: my projects/simswarm
+          persist-credentials: false
+      - name: Run make demo and make test
+        working-directory: my projects/simswarm
+        run: |
+          ulimit -Sn 256
+          make demo
+          make test
+
+  smoke:
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [windows-latest, macos-latest]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - name: Install without a compiler
+        run: python -m pip install --only-binary=":all:" ".[test,play]"
+      - run: python tests/smoke.py
+
+  test-long:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     strategy:

@@ -152,13 +152,14 @@ def test_ctrl_c_keeps_what_was_run(here):
 
 @pytest.mark.slow
 def test_closed_streams_cause_no_internal_error(here):
-    command = f"{sys.executable} -m simswarm run tiny.yaml >&- 2>&-"
+    command = f"'{sys.executable}' -m simswarm run tiny.yaml >&- 2>&-"
     assert subprocess.run(command, shell=True, cwd=here, check=False).returncode == 0
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's /dev/full")
 def test_a_full_disk_causes_no_internal_error(here):
-    command = f"{sys.executable} -m simswarm run tiny.yaml >/dev/full"
+    command = f"'{sys.executable}' -m simswarm run tiny.yaml >/dev/full"
     done = subprocess.run(
         command, shell=True, cwd=here, capture_output=True, text=True, check=False
     )

@@ -13,10 +13,11 @@ from simswarm.cli.app import run
 
 SCENARIO = "simswarm: 1\nname: tiny\ncluster: {managers: 1, workers: 0}\nuntil: 1s\n"
 STACK = "stack: {services: {web: {image: a}}, configs: {c: {file: FILE}}}\n"
+NEEDS_PROC = pytest.mark.skipif(not os.path.exists("/proc"), reason="needs Linux's /proc")
 SECRET = "events: [{at: 0s, docker: secret create s FILE}]\n"
 
 
-@pytest.fixture(params=["pipe", "device", "folder", "endless"])
+@pytest.fixture(params=["pipe", "device", "folder", pytest.param("endless", marks=NEEDS_PROC)])
 def special(request, tmp_path, monkeypatch):
     """A name that leads to something else, and the end of a test that waits for it."""
     monkeypatch.chdir(tmp_path)

@@ -468,7 +468,7 @@ def test_the_module_is_the_same_program():
 @pytest.mark.slow
 def test_a_closed_pipe_causes_no_error(cli, here):
     cli("run", "tiny.yaml", "-q")
-    command = f"{sys.executable} -m simswarm trace last | head -1; echo ${{PIPESTATUS[0]}}"
+    command = f"'{sys.executable}' -m simswarm trace last | head -1; echo ${{PIPESTATUS[0]}}"
     done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=False)
     assert done.stdout.splitlines()[-1] == "0"
     assert "Traceback" not in done.stderr

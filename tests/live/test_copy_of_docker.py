@@ -92,7 +92,7 @@ def test_a_changed_stack_restarts_the_same_tasks_in_the_copy(machine, tmp_path, 
     )
     assert simswarm(["live", "run", "one.yaml", "--swarm", "docker", "--keep"]) == 0
     try:
-        line = f'eval "$({sys.executable} -m simswarm live env)" && printf %s "$DOCKER_HOST"'
+        line = f'eval "$("{sys.executable}" -m simswarm live env)" && printf %s "$DOCKER_HOST"'
         real = subprocess.check_output(["sh", "-c", line], text=True, timeout=120)
         for stack in ("shop", "blog"):
             deploy(real, stack, {"WORD": "one", "PLACE": "node.hostname==m1"})

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import yaml
 
+from tests.conftest import REAL_TIME_TESTS
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -51,6 +53,13 @@ def test_the_parts_run_everything_in_the_longer_suite_exactly_once():
     assert {f"slow and not soak: {file}" for file in find_test_files(["tests"])} < set(whole)
 
 
+def test_the_files_that_the_quick_suite_leaves_out_belong_to_the_longer_one():
+    quick = list_work("test-quick")
+    for file in find_test_files(["tests"]):
+        is_real_time = file.relative_to(ROOT).as_posix().startswith(REAL_TIME_TESTS)
+        assert (f"not slow: {file}" not in quick) == is_real_time
+
+
 def test_the_hosted_workflow_runs_every_part():
     workflow = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())
-    assert workflow["jobs"]["test"]["strategy"]["matrix"]["part"] == make("parts").split()
+    assert workflow["jobs"]["test-long"]["strategy"]["matrix"]["part"] == make("parts").split()

@@ -20,7 +20,7 @@ simswarm: 1
 cluster: {{managers: 3, workers: 1}}
 events:
   - at: 1s
-    docker: secret create password {__file__}
+    docker: secret create password '{__file__}'
   - at: 2s
     docker: service create -d --name db --secret password --constraint node.role==worker nginx
 """

@@ -20,7 +20,7 @@ THEIRS = json.loads((FOLDER / "specs.json").read_text())
 @pytest.fixture(scope="module")
 def swarm() -> Any:
     swarm = simswarm.Cluster(managers=1, workers=0, seed=1, engine="20.10")
-    swarm.docker(f"stack deploy -c {FOLDER / 'shop.yml'} st")
+    swarm.docker(f"stack deploy -c '{FOLDER}/shop.yml' st")
     return swarm
 
 

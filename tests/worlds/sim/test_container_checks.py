@@ -51,7 +51,7 @@ def test_tasks_end_as_on_a_real_engine(engine):
     images = {"missing:1": {"pull": "missing"}, "busybox": {"command": ["sh"], "sigterm": "ignore"}}
     nodes = {"m1": {"cpus": 2, "folders": ["/tmp", "/etc"]}}
     cluster = Cluster(1, 0, engine=engine, nodes=nodes, images=images)
-    cluster.docker(f"stack deploy -c {DATA / 'stack.yml'} checks")
+    cluster.docker(f"stack deploy -c '{DATA}/stack.yml' checks")
     cluster.advance("30s")
     found = {task.service_name.removeprefix("checks_"): outcome(task) for task in cluster.tasks()}
     real = recorded(engine)
