@@ -98,6 +98,9 @@ class NativeFiles(MemoryFiles):
     def open_shell(self, commands: Mapping[str, ShellCommand]) -> Shell:
         return NativeShell(self, commands)
 
+    def close(self) -> None:
+        del self._files  # It holds the file descriptors of the interpreter that created it.
+
     def mount_in(self, bash: Bash) -> None:
         """Make these files the root file system of an interpreter."""
         bash.mount("/", self._files)
@@ -196,6 +199,11 @@ class NativeShell(Shell):
     def cancel(self) -> None:
         self._bash.cancel()
         super().cancel()
+
+    def close(self) -> None:
+        super().close()
+        # bashkit has no `close`: it releases its file descriptors with the last reference.
+        del self._bash
 
     def find_syntax_error(self, script: str) -> str | None:
         try:

@@ -125,7 +125,7 @@ class Playground:
         Args:
             scenario: A result of `load_start_scenario`.
             speed: Simulated seconds per real second. At 0, time passes only inside commands.
-            files: The initial files; by default there are none.
+            files: The initial files; by default there are none. Leaving the context closes them.
         """
         self._start_time = scenario.until or 0
         self.layers = LayerHistories()
@@ -144,6 +144,8 @@ class Playground:
         """The completed share of a rewind or restart, or None if none is running."""
         self.before_replacement: list[Callable[[], None]] = []
         """The callbacks that interrupt running commands before the session is replaced."""
+        self.before_exit: list[Callable[[], None]] = []
+        """The callbacks that close the prompts that are still open when the playground ends."""
         self._clock: asyncio.Task[None] | None = None
         self._owner: asyncio.Task[Any] | None = None
         self.replacing = asyncio.Lock()
@@ -163,9 +165,12 @@ class Playground:
 
     async def __aexit__(self, *details: object) -> None:
         try:
+            for close in self.before_exit.copy():  # Each callback removes itself.
+                close()
             await self._stop_clock()
         finally:
             self.session.close()
+            self.files.close()
 
     @property
     def session(self) -> Session:

@@ -102,16 +102,24 @@ class Prompt:
         self._shell = playground.files.open_shell(commands)
         self._shell.set_visible("docker", is_visible=False)
         self._is_shell_prepared = False
+        self._is_closed = False
         self._reader: LineReader | None = None
         self._status = 0
         self._execution: _Execution | None = None
         self._program_tasks: set[asyncio.Task[Any] | None] = set()
         playground.before_replacement.append(self._on_session_replaced)
+        playground.before_exit.append(self.close)
 
     def close(self) -> None:
-        """Stop the running command, and detach from the playground."""
+        """Stop the running command, detach from the playground, and close the shell."""
+        if self._is_closed:
+            return
+        self._is_closed = True
         self.interrupt()
         self._playground.before_replacement.remove(self._on_session_replaced)
+        self._playground.before_exit.remove(self.close)
+        if self._execution is None:  # Otherwise, `execute` needs the shell until the command ends.
+            self._shell.close()
 
     @property
     def label(self) -> str:
@@ -159,6 +167,8 @@ class Prompt:
             self._status = error.status
         finally:
             self._execution = None
+            if self._is_closed:
+                self._shell.close()
         self._playground.record_command(
             node,
             recorded,

@@ -166,6 +166,10 @@ class Shell(ABC):
         for task in self._tasks:
             task.cancel()
 
+    def close(self) -> None:
+        """Release the shell's resources. No script may be running, and none can run afterwards."""
+        self._commands.clear()
+
     async def _end_script(self) -> None:
         self.cancel()  # A closed pipe leaves its writer unfinished.
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -225,6 +229,9 @@ class MemoryFiles(ABC):
     @abstractmethod
     def open_shell(self, commands: Mapping[str, ShellCommand]) -> Shell:
         """Create a shell on these files, in which `commands` add to or replace built-in ones."""
+
+    def close(self) -> None:  # noqa: B027 - only native files hold resources
+        """Release the file system's resources. The files can't be used afterwards."""
 
 
 def define_relay(name: str) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import io
+from collections.abc import Iterator
+from contextlib import AsyncExitStack
 
 import pytest
 
@@ -21,15 +23,19 @@ docker stack deploy --detach=false -c 'shop/my stack.yml' shop
 
 
 @pytest.fixture(scope="module")
-def playground() -> Playground:
-    async def prepare() -> Playground:
-        async with Playground(load_start_scenario()) as playground:
-            output = io.StringIO()
-            front_end = terminal.Terminal(playground, output, output, is_interactive=False)
-            await terminal.run_script(front_end, io.StringIO(SETUP))
-            return playground
+def playground() -> Iterator[Playground]:
+    stack = AsyncExitStack()
 
-    return asyncio.run(prepare())
+    async def prepare() -> Playground:
+        playground = await stack.enter_async_context(Playground(load_start_scenario()))
+        output = io.StringIO()
+        front_end = terminal.Terminal(playground, output, output, is_interactive=False)
+        await terminal.run_script(front_end, io.StringIO(SETUP))
+        return playground
+
+    with asyncio.Runner() as runner:
+        yield runner.run(prepare())
+        runner.run(stack.aclose())
 
 
 @pytest.mark.parametrize(
