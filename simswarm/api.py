@@ -8,12 +8,12 @@ Invariant: a run of a whole swarm imports the hunt's search code only if it has 
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from simswarm.hunt.planting import plant_scenario_bug
+from simswarm.quoting import format_path, quote
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
@@ -88,7 +88,8 @@ def run(
     else:
         finished_run = _run_hunt(scenario, seed, end)
     if _is_file(source) and not set and until is None and strategy is None:
-        finished_run.command = f"simswarm run {shlex.quote(str(source))} --seed {finished_run.seed}"
+        file = quote(format_path(str(source)))
+        finished_run.command = f"simswarm run {file} --seed {finished_run.seed}"
     return finished_run
 
 

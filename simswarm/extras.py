@@ -7,7 +7,6 @@ The suggested command therefore lists the extra's own requirements, and never si
 from __future__ import annotations
 
 import re
-import shlex
 import shutil
 import sys
 from collections.abc import Iterator
@@ -15,6 +14,7 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
+from simswarm.quoting import format_command
 from simswarm.swarm.base.errors import FailedPrecondition
 
 EXTRAS = {
@@ -37,6 +37,10 @@ EXTRAS = {
 
 class MissingExtra(FailedPrecondition, ImportError):
     """A package of an extra is not installed."""
+
+
+class UnsupportedPlatform(FailedPrecondition, ImportError):
+    """A module doesn't work on this operating system, even with its extra."""
 
 
 @contextmanager
@@ -78,7 +82,7 @@ def install_command(extra: str) -> str:
         installer = ["uv", "pip", "install", "--python", sys.executable]
     else:
         installer = ["pip", "--python", sys.executable, "install"]
-    return shlex.join([*installer, *_list_requirements(extra)])
+    return format_command(*installer, *_list_requirements(extra))
 
 
 def _is_uv_environment() -> bool:

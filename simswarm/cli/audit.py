@@ -347,7 +347,9 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
     Returns:
         The path of its scenario file, and the node of each service that has a single task.
     """
-    from simswarm.cli.init import read_running_swarm
+    from simswarm.cli.init import read_running_swarm, refuse_from_swarm_on_windows
+
+    refuse_from_swarm_on_windows()
     from simswarm.live.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
     from simswarm.runner.results.journal import compute_short_id
 

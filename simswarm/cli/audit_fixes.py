@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +15,7 @@ from simswarm.analysis.audit.output.saving import save_generated_file
 from simswarm.analysis.audit.report import Report
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.state import print_detail, warn
+from simswarm.quoting import format_command, format_path, quote
 
 
 @dataclass(frozen=True)
@@ -28,12 +28,12 @@ class OverrideFile:
     @property
     def deployed_files(self) -> list[str]:
         """The stack's files, followed by this one."""
-        return list(dict.fromkeys((*self.origin.files, str(self.path))))
+        return list(dict.fromkeys(map(format_path, (*self.origin.files, str(self.path)))))
 
     @property
     def deploy_command(self) -> str:
         """The command that deploys the stack with its fixes."""
-        options = " ".join(f"-c {shlex.quote(file)}" for file in self.deployed_files)
+        options = " ".join(f"-c {quote(file)}" for file in self.deployed_files)
         return f"docker stack deploy {options} {self.origin.deployed_name}"
 
     def read_earlier(self) -> EarlierOverride:
@@ -118,4 +118,4 @@ def _format_audit_command(files: Sequence[OverrideFile], options: Sequence[str])
         name = file.origin.name if len(files) > 1 else file.origin.given_name
         paths = ",".join(file.deployed_files)
         words.append(f"{name}={paths}" if name else paths)
-    return shlex.join((*words, *options))
+    return format_command(*words, *options)

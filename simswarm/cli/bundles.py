@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,6 +14,7 @@ import typer
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.latest import list_runs
 from simswarm.cli.state import print_status, warn
+from simswarm.quoting import quote
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -53,7 +53,7 @@ def _open_validated_bundle(path: Path) -> Bundle:
     if path.suffix.lower() in (".yaml", ".yml") and path.is_file() and not is_zipfile(path):
         raise InvalidUsage(
             f"{path} is a YAML file, not a run bundle; if it is a scenario, first run "
-            f"`simswarm run {shlex.quote(str(path))}`, and then pass `last` instead"
+            f"`simswarm run {quote(path)}`, and then pass `last` instead"
         )
     bundle = Bundle(path)
     if problem := bundle.integrity_problem:

@@ -19,6 +19,7 @@ from simswarm.cli.state import (
     state,
 )
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, build_variable_overrides
+from simswarm.quoting import quote
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ def _find_problems(file: str, settings: dict[str, Any]) -> list[Problem]:
 
     _, equals, files = file.partition("=")
     if equals and not os.path.exists(file) and os.path.isfile(files.partition(",")[0]):
-        raise InvalidUsage(f"check takes files without a stack name: simswarm check {files}")
+        raise InvalidUsage(f"check takes files without a stack name: simswarm check {quote(files)}")
     path = find_scenario(file)
     if "," in file and not path.exists():
         from simswarm.scenario.loading.load import check_merged_stacks

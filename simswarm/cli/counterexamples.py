@@ -15,6 +15,7 @@ from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_detail, put
 from simswarm.cli.strategy import format_strategy_option
 from simswarm.files.userfiles import OptionalOutput, write_file
+from simswarm.quoting import format_path
 from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.words import plural
 
@@ -99,7 +100,9 @@ def list_caveats(counterexample: Counterexample) -> list[str]:
 def save_counterexample(counterexample: Counterexample, path: Path) -> Path | None:
     """Write a counterexample to `path`, and return the path, or None if it can't be saved."""
     with OptionalOutput("the counterexample"):
-        write_file(path, format_header_comment(counterexample, str(path)) + counterexample.text)
+        write_file(
+            path, format_header_comment(counterexample, format_path(path)) + counterexample.text
+        )
         return path
     return None
 
@@ -182,5 +185,5 @@ def encode_counterexample(counterexample: Counterexample, path: Path | None) -> 
         "runs_to_shrink": counterexample.runs,
         "shrinking_unfinished": counterexample.reached_limit is not None,
         "original_message": counterexample.original_message,
-        "file": None if path is None else str(path),
+        "file": None if path is None else format_path(path),
     } | ({"text": counterexample.text} if path is None else {})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-import shlex
+import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -20,6 +20,7 @@ from simswarm.files.userfiles import (
     refuse_overwriting_inputs,
     write_file,
 )
+from simswarm.quoting import format_path, quote
 from simswarm.swarm.base.errors import Unavailable
 
 if TYPE_CHECKING:
@@ -138,7 +139,7 @@ def init(
             other = "another file with --out" if stack else "another directory"
             raise InvalidUsage(f"{path} exists: choose {other}, or overwrite it with --force")
     _write_generated_files(folder, paths, notes, private=with_env or with_configs)
-    command = f"simswarm run {shlex.quote(str(next(iter(paths))))}{options}"
+    command = f"simswarm run {quote(next(iter(paths)))}{options}"
     if from_swarm:
         command = f"add an event, such as `events: [{{at: 10s, crash: leader}}]`, then {command}"
     print_detail(f"next: {command}", wrap=False)
@@ -154,7 +155,7 @@ def _write_generated_files(
     if state.format == "text":
         put(*(f"wrote {path}" for path in paths))
     else:
-        print_json({"files": [str(path) for path in paths], "notes": list(notes)})
+        print_json({"files": [format_path(path) for path in paths], "notes": list(notes)})
     for note in notes:
         print_detail(f"note: {note}")
 
@@ -163,6 +164,7 @@ def _generate_swarm_description(
     context: str | None, *, with_env: bool, with_configs: bool
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files that describe a running swarm, and notes on them."""
+    refuse_from_swarm_on_windows()
     from simswarm.live.from_swarm.swarm_copy import SwarmCopy
 
     snapshot = read_running_swarm(context)
@@ -183,6 +185,12 @@ def _generate_swarm_description(
         "check them for passwords before you share the files"
     )
     return files, notes
+
+
+def refuse_from_swarm_on_windows() -> None:
+    """Raise `InvalidUsage` on Windows, which can't import the modules that read a swarm."""
+    if sys.platform == "win32":
+        raise InvalidUsage("--from-swarm needs Linux or macOS; on Windows, use WSL")
 
 
 def read_running_swarm(context: str | None) -> Snapshot:
@@ -212,7 +220,7 @@ def _resolve_stack_files(source: str) -> list[Path]:
     files = [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
     for file in files:
         if looks_like_scenario(_read_text(file)):
-            raise InvalidUsage(f"{file} is already a scenario; use: simswarm run {file}")
+            raise InvalidUsage(f"{file} is already a scenario; use: simswarm run {quote(file)}")
     return files
 
 
@@ -229,7 +237,7 @@ def _find_stack_file(folder: Path) -> list[Path]:
     if len(stack_files) > 1:
         names = ", ".join(file.name for file in stack_files)
         raise InvalidUsage(
-            f"found several stack files ({names}); try: simswarm init {stack_files[0]}"
+            f"found several stack files ({names}); try: simswarm init {quote(stack_files[0])}"
         )
     return stack_files
 
@@ -248,10 +256,10 @@ def _generate_scenario(
         paths["env_file"] = _make_relative(env_files, folder)
     text, settings = generate_first_scenario(stack, build_variable_overrides(env, env_files), paths)
     options = [f" --env {word.partition('=')[0]}=…" for word in env or ()]
-    return text.encode(), "".join((*options, *(f" --set {setting}" for setting in settings)))
+    return text.encode(), "".join((*options, *(f" --set {quote(setting)}" for setting in settings)))
 
 
 def _make_relative(files: Sequence[Path], folder: Path) -> str | list[str]:
     paths = [os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in files]
-    paths = [path if path.startswith("../") else f"./{path}" for path in paths]
+    paths = [path if path.startswith("../") else f"./{path}" for path in map(format_path, paths)]
     return paths[0] if len(paths) == 1 else paths

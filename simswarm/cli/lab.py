@@ -273,7 +273,7 @@ def _add_directory_to_import_path(file: Path) -> Iterator[None]:
 
 
 def _load_class(file: Path, name: str) -> Any:
-    from simswarm.extras import MissingExtra
+    from simswarm.extras import MissingExtra, UnsupportedPlatform
     from simswarm.files.problems import did_you_mean
     from simswarm.lab.tracebacks import describe_exception
 
@@ -283,7 +283,7 @@ def _load_class(file: Path, name: str) -> Any:
         raise InvalidUsage(f"{file} can't be imported as {file.stem!r}; give the file another name")
     try:
         module = importlib.import_module(file.stem)
-    except MissingExtra:
+    except (MissingExtra, UnsupportedPlatform):
         raise
     except (Exception, SystemExit) as error:
         raise InvalidUsage(f"{file} can't be imported: {describe_exception(error)}") from error
@@ -296,7 +296,7 @@ def _load_class(file: Path, name: str) -> Any:
 
 def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, name: str) -> None:
     """Save a page and a test for each finding, and print the report."""
-    folder = os.path.relpath(file.parent.resolve(), out.resolve())
+    folder = identify_file(file.parent, out)
     imports = (
         "import sys\nfrom pathlib import Path\n\n"
         f"sys.path.insert(0, str((Path(__file__).parent / {folder!r}).resolve()))\n"

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from simswarm.cli.exits import InvalidUsage
 from simswarm.files.userfiles import read_file, write_file
+from simswarm.quoting import format_path
 
 LAST_SWEEP = Path(".simswarm/last-sweep")
 LAST_RUN = Path(".simswarm/last-run")
@@ -71,4 +72,4 @@ def _read_recorded_path(file: Path) -> Path | None:
 
 def _encode_path_with_inode(path: Path) -> bytes:
     # With the inode number, a record in a cloned project can't direct the figures elsewhere.
-    return b"%d %b" % (path.stat().st_ino, os.fsencode(path))
+    return b"%d %b" % (path.stat().st_ino, os.fsencode(format_path(path)))

@@ -49,6 +49,7 @@ from simswarm.cli.state import (
 from simswarm.cli.strategy import STRATEGY, apply_strategy_option, format_strategy_option
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import MissingExtra, is_installed, needed_by
+from simswarm.quoting import format_command, quote
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
@@ -134,7 +135,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
 
         try:
             if os.name != "posix":
-                raise Unavailable("live swarms need Linux or macOS")
+                raise Unavailable("live swarms need Linux or macOS; on Windows, use WSL")
             with raise_on_first_interrupt_only():
                 command(*args, **kwargs)
         except (ScenarioError, StrategyError):
@@ -383,7 +384,7 @@ def _format_swarm_selector(name: str, dir: Path | None) -> str:
     """Return the options that select this swarm in another command, each preceded by a space."""
     words = [] if name == "default" else ["--name", name]
     words += [] if dir is None else ["--dir", str(dir)]
-    return "".join(f" {shlex.quote(word)}" for word in words)
+    return "".join(f" {quote(word)}" for word in words)
 
 
 def _print_nodes(world: AnyLiveWorld, took: float, options: str) -> None:
@@ -713,11 +714,12 @@ def _report_run(
     if unsaved:
         print_status(f"  note  {unsaved}", style="bold red")
     else:
-        print_detail(f"  trace     simswarm trace {path}", wrap=False)
+        print_detail(f"  trace     simswarm trace {quote(path)}", wrap=False)
         is_spread = finished_run.scenario.cluster.strategy.is_spread  # `validate` needs it.
         if is_spread and finished_run.result["live"]["engine"] != "none":
             print_detail(
-                f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}",
+                "  compare   "
+                + format_command("simswarm", "validate", *arguments, "--bundle", path),
                 wrap=False,
             )
     print_detail()

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.state import warn
 from simswarm.files.userfiles import OptionalOutput, real_path
+from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
@@ -21,9 +22,9 @@ def identify_file(file: Path, output_folder: Path) -> str:
     The string is a relative path, so it stays the same when the whole project is moved.
     """
     try:
-        return os.path.relpath(real_path(file), real_path(output_folder))
+        return format_path(os.path.relpath(real_path(file), real_path(output_folder)))
     except ValueError:  # On Windows, there is no relative path to another drive.
-        return str(real_path(file))
+        return format_path(real_path(file))
 
 
 def save_with_fallback(description: str, folder: Path, save: Callable[[Path], Path]) -> Path:

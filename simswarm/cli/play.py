@@ -191,7 +191,8 @@ async def _serve_page(playground: Playground, lesson: Lesson | None, port: int) 
     # An exception from a signal handler could end up in a request, where the server swallows it.
     task = asyncio.current_task()
     if task is not None and threading.current_thread() is threading.main_thread():
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+        with suppress(NotImplementedError):  # Event loops on Windows have no signal handlers.
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     async with playground:
         if playground.differs_from_recording:
             warn(DIFFERENT_RUN_WARNING)

@@ -11,6 +11,7 @@ from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_error
 from simswarm.cli.run import get_exit_code, parse_time_option, run_with_progress
 from simswarm.cli.state import print_detail, print_json, put, state, warn
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_function_differs
+from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
     from simswarm.report.story import Line
@@ -72,7 +73,7 @@ def replay(
     if (stored := opened.result.get("verdict")) != finished_run.verdict:
         warn(f"warning: the bundle's verdict is {stored!r}; --verify lists the differences")
     _print_report(finished_run)
-    finished_run.result["bundle"] = str(opened.path)
+    finished_run.result["bundle"] = format_path(opened.path)
     show.print_structured_result(finished_run)
     raise typer.Exit(get_exit_code(finished_run))
 

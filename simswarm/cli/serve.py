@@ -17,6 +17,7 @@ from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_json, print_status, put, state
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import check_outputs, check_writable, register_input_files, write_file
+from simswarm.quoting import quote
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -190,4 +191,4 @@ def _save_recording(path: Path, recording: str) -> None:
     if is_too_large(recording):
         print_status(f"warning: {path} is too large for simswarm run: record shorter sessions")
     else:
-        print_status(f"repeat this session: simswarm run {shlex.quote(str(path))}")
+        print_status(f"repeat this session: simswarm run {quote(path)}")

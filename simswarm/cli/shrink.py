@@ -15,6 +15,7 @@ from simswarm.cli.exits import OK, InvalidUsage, handle_errors
 from simswarm.cli.state import print_json, print_status, put, state
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario
 from simswarm.files.userfiles import check_writable, open_file, protecting_inputs
+from simswarm.quoting import format_path
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def shrink(
         if path.exists():
             print_status("", f"stopped: {path} is the smallest failing scenario found so far")
         raise
-    text = format_header_comment(counterexample, str(path)) + counterexample.text
+    text = format_header_comment(counterexample, format_path(path)) + counterexample.text
     saved = save_counterexample(counterexample, path)
     print_status(f"fails: {counterexample.invariant}", style="bold red")
     print_status(f"  {counterexample.message}")

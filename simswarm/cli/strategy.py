@@ -9,6 +9,7 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.state import warn
+from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -87,4 +88,6 @@ def format_strategy_option(strategy: Strategy) -> list[str]:
         return []
     source = Path(strategy.source)
     here = Path.cwd()
-    return ["--strategy", str(source.relative_to(here) if source.is_relative_to(here) else source)]
+    if source.is_relative_to(here):
+        source = source.relative_to(here)
+    return ["--strategy", format_path(source)]

@@ -6,7 +6,6 @@ The procedure is implemented in `live/validate/procedure.py`.
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -40,6 +39,7 @@ from simswarm.cli.state import (
 from simswarm.cli.sweep import JOBS
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import OptionalOutput, check_outputs, make_folder
+from simswarm.quoting import format_command, quote
 
 if TYPE_CHECKING:
     from simswarm.live.validate.calibration import Calibration
@@ -296,8 +296,8 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
     paths = [run.path for run in validator.runs]
     saved = [word for path in paths for word in ("--bundle", path)]
     if report.is_interrupted:
-        arguments = shlex.join([*report.base_arguments, *saved])
-        print_detail(f"  evaluate    simswarm validate {arguments}", wrap=False)
+        command = format_command("simswarm", "validate", *report.base_arguments, *saved)
+        print_detail(f"  evaluate    {command}", wrap=False)
     if validator.example is not None:
         missed = [fact.column for fact in validation.differences if fact.decides]
         for expectation in validation.expectations:
@@ -306,15 +306,17 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
             ]
         shown = [run.path for run in validator.runs if run.column in missed] or paths
         print_detail(
-            f"  view        simswarm view {shlex.join([str(validator.example), shown[-1]])}",
+            f"  view        simswarm view {quote(str(validator.example))} {quote(shown[-1])}",
             wrap=False,
         )
     output = str(report.calibrated_file or _choose_calibrated_file_name())
     if report.calibration is None and not validation.other_settings:
-        arguments = shlex.join([*report.base_arguments, *saved, "--calibrate", output])
-        print_detail(f"  measure     simswarm validate {arguments}", wrap=False)
+        command = format_command(
+            "simswarm", "validate", *report.base_arguments, *saved, "--calibrate", output
+        )
+        print_detail(f"  measure     {command}", wrap=False)
     elif report.calibration and report.calibration.changes:
-        print_detail(f"  next        simswarm validate {shlex.quote(output)}", wrap=False)
+        print_detail(f"  next        simswarm validate {quote(output)}", wrap=False)
 
 
 def _choose_calibrated_file_name() -> str:

@@ -16,6 +16,7 @@ real processes, and `grading` grades submissions. `process` runs unmodified Pyth
 """
 
 import importlib
+import sys
 from typing import TYPE_CHECKING, Any
 
 from simswarm.hunt.register_commands import Command as Command
@@ -98,6 +99,8 @@ def _list_importable_public_names() -> list[str]:
 
     # `help` loads every name, so names whose extra is missing are left out
     missing = [name for name, package in _OPTIONAL_PACKAGES.items() if not is_installed(package)]
+    if sys.platform == "win32":
+        missing += [name for name, module in _LAZY_MODULES.items() if ".process." in module]
     return sorted({*_LOADED_NAMES, *_LAZY_MODULES}.difference(missing))
 
 

@@ -18,7 +18,6 @@ Test failures are detected in `plugin.py`.
 from __future__ import annotations
 
 import re
-import shlex
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
@@ -26,6 +25,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from warnings import catch_warnings
 
+from simswarm.quoting import format_path, quote
 from simswarm.swarm.base.errors import PrivateFileWarning, SimswarmError
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.model.strategies import StrategyFunction
@@ -183,7 +183,7 @@ class SavedRun(NamedTuple):
         ]
         if self.bundle is not None:
             bundle = make_relative_to_cwd(self.bundle)
-            lines.append(f"look                 simswarm view {shlex.quote(bundle)}")
+            lines.append(f"look                 simswarm view {quote(bundle)}")
         if self.remark:
             lines.append(f"note                 {self.remark}")
         return lines + [f"warning              {printable(warning)}" for warning in self.warnings]
@@ -231,7 +231,7 @@ def save_bundle(finished_run: Run, path: Path) -> Path:
 
 
 def _format_run_command(scenario: Path) -> str:
-    return f"simswarm run {shlex.quote(make_relative_to_cwd(scenario))}"
+    return f"simswarm run {quote(make_relative_to_cwd(scenario))}"
 
 
 def _replay_and_save(
@@ -263,11 +263,11 @@ def get_runs_directory(config: Any) -> Path:
 
 
 def make_relative_to_cwd(path: Path) -> str:
-    """Return a path relative to the working directory if possible, or else unchanged."""
+    """Return a path relative to the working directory if possible, with forward slashes."""
     try:
-        return str(path.relative_to(Path.cwd()))
+        return format_path(path.relative_to(Path.cwd()))
     except ValueError:
-        return str(path)
+        return format_path(path)
 
 
 def _sanitize_test_name(test: str) -> str:

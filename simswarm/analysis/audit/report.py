@@ -28,6 +28,7 @@ from simswarm.analysis.audit.inputs.origin import StackOrigin, find_origin
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.analysis.audit.services.routes import get_route_proxies
 from simswarm.files.problems import Place
+from simswarm.quoting import format_path
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.words import plural
 
@@ -198,7 +199,7 @@ class Report:
             "message": f"{finding.message}: {finding.cause}",
             "seconds": round(finding.seconds, 1) if 0 < finding.seconds < INDEFINITE else None,
             "assumptions": list(finding.assumptions),
-            "scenario": None if folder is None else str(folder / entry.file_name),
+            "scenario": None if folder is None else format_path(folder / entry.file_name),
             "fix": None if entry.fix is None else self._fix_to_json(entry.fix, finding.service),
             "advice": entry.advice or None,
             "accepted": entry.accepted or None,

@@ -10,3 +10,12 @@ replacements.
 
 The rest of the lab doesn't import this package, and uses only the protocols in `lab/hosting.py`.
 """
+
+import sys
+
+from simswarm.extras import UnsupportedPlatform
+
+if sys.platform == "win32":
+    raise UnsupportedPlatform(
+        "lab.Process and lab.maelstrom need Linux or macOS; on Windows, use WSL"
+    )

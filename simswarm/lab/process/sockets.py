@@ -38,6 +38,10 @@ MAX_DATAGRAM = 65_507
 SENDS_PER_PAUSE = 10
 KEEPALIVE_SECONDS = 7200
 """Source: Linux net.ipv4.tcp_keepalive_time."""
+# macOS lacks the two flags, and has another name for the option.
+_SOCK_NONBLOCK: int = getattr(socket, "SOCK_NONBLOCK", 0)
+_SOCK_CLOEXEC: int = getattr(socket, "SOCK_CLOEXEC", 0)
+_TCP_KEEPIDLE: int = getattr(socket, "TCP_KEEPIDLE", getattr(socket, "TCP_KEEPALIVE", 0))
 
 
 class Sockets:
@@ -270,7 +274,7 @@ class Socket:
         self._io_refs = 0
         self._closed = False
         if fileno is None:
-            kind = type & ~(socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+            kind = type & ~(_SOCK_NONBLOCK | _SOCK_CLOEXEC)
             if family == socket.AF_INET6:
                 raise make_os_error(errno.EAFNOSUPPORT)
             if family != AF_INET or kind not in (SOCK_STREAM, SOCK_DGRAM):
@@ -280,7 +284,7 @@ class Socket:
         self.family = self._endpoint.family
         self.type = self._endpoint.type
         self.proto = proto
-        if type & socket.SOCK_NONBLOCK:
+        if type & _SOCK_NONBLOCK:
             self.setblocking(False)
 
     @property
@@ -332,7 +336,7 @@ class Socket:
     def _apply_keepalive_options(self) -> None:
         connection = self._endpoint.connection
         if connection and self.getsockopt(SOL_SOCKET, socket.SO_KEEPALIVE):
-            idle = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) or KEEPALIVE_SECONDS
+            idle = self.getsockopt(socket.IPPROTO_TCP, _TCP_KEEPIDLE) or KEEPALIVE_SECONDS
             self._sockets.network.keep_alive(connection, idle * SECOND)
 
     def getsockname(self) -> Address:

@@ -28,7 +28,6 @@ import fcntl
 import hashlib
 import os
 import re
-import shlex
 import shutil
 import stat
 import time
@@ -41,6 +40,7 @@ import msgspec
 from simswarm.files.userfiles import make_folder, open_for_append, remove_file, write_file
 from simswarm.live.hosts.plan import HostPlan
 from simswarm.live.supervisor.processes import find_node_processes
+from simswarm.quoting import quote
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, replace
@@ -125,7 +125,7 @@ class StateFolder:
     def down_command(self) -> str:
         """The command that removes this swarm."""
         is_default = self.root == Path(os.path.realpath(DEFAULT_ROOT))
-        directory = "" if is_default else f" --dir {shlex.quote(str(self.root))}"
+        directory = "" if is_default else f" --dir {quote(self.root)}"
         return f"simswarm live down --name {self.name}{directory}"
 
     def create(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Sequence
 
 from simswarm.files.problems import did_you_mean
@@ -11,6 +10,7 @@ from simswarm.files.yamltext import Document, is_too_large
 from simswarm.play.limits import check_limits
 from simswarm.play.program import CommandError, Invocation
 from simswarm.play.stepping import step_to_next_event
+from simswarm.quoting import quote
 from simswarm.report.task_path import explain_task_path
 from simswarm.serve.endpoints.simulation_control import (
     CONVERGENCE_TIMEOUT,
@@ -214,7 +214,7 @@ async def _save(invocation: Invocation, name: str) -> None:
     invocation.front_end.save_file(name, recording)
     await invocation.print(f"saved {name} {digest}")
     source = session.runner.scenario.cluster.strategy.source
-    arguments = f"{name} --strategy {shlex.quote(source)}" if source else name
+    arguments = f"{quote(name)} --strategy {quote(source)}" if source else quote(name)
     invocation.front_end.notify(
         f"Where simswarm is installed, replay the session with `simswarm run {arguments}`, or "
         f"continue it with `simswarm play {arguments}`. Secrets and secret variables are saved as "

@@ -21,8 +21,6 @@ import errno
 import io
 import json
 import lzma
-import re
-import shlex
 import struct
 import zipfile
 import zlib
@@ -36,6 +34,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import msgspec
 
 from simswarm.files.userfiles import open_file, read_gzip_lines, replace_atomically
+from simswarm.quoting import is_safely_quoted, quote
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.trace import TraceRecord, create_trace_record
 from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
@@ -65,8 +64,6 @@ UNREADABLE = (
 """Errors that a damaged or foreign zip may raise."""
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 _VERSION = r"\A[0-9][0-9A-Za-z.+]{0,39}\Z"
-_RUN_COMMAND = re.compile(r"""simswarm run (?:[\w@%+=:,./ -]|'[^']*'|"'"|\$'(?:[^'\\]|\\.)*')+""")
-"""Matches a command line whose arguments are all quoted, which rules out shell injection."""
 
 
 class _BundleMetadata(msgspec.Struct):
@@ -223,9 +220,9 @@ class Bundle:
     def command(self) -> str:
         """A command that repeats the run, and is safe to paste into a shell."""
         stored: str = self.meta.get("command", "")
-        if stored.isprintable() and _RUN_COMMAND.fullmatch(stored):
+        if stored.startswith("simswarm run ") and is_safely_quoted(stored):
             return stored
-        return f"simswarm replay {shlex.quote(self.path.name)}"
+        return f"simswarm replay {quote(self.path.name)}"
 
     @property
     def views(self) -> list[JsonObject]:

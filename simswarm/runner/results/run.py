@@ -8,7 +8,6 @@ Runs are executed in `runner/runner.py`. `runner/result_builder.py` builds the `
 
 from __future__ import annotations
 
-import shlex
 import sys
 import warnings
 from collections import Counter
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.files.userfiles import refuse_overwriting_inputs
+from simswarm.quoting import format_path, quote
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results import schema
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
@@ -292,7 +292,7 @@ class Run:
 
         bundle = self.result.get("bundle")
         name = Path(bundle or format_bundle_name(self.scenario.name, self.seed, self.digest)).name
-        replay = f"simswarm replay {shlex.quote(name)}{'' if bundle else '  # after run.save()'}"
+        replay = f"simswarm replay {quote(name)}{'' if bundle else '  # after run.save()'}"
         return Recording(self.scenario, self.result, self._records, self.command or replay)
 
     def lock(self) -> str:
@@ -366,10 +366,10 @@ class Run:
             lock=self.lock(),
             records=self._records,
             views=self._views,
-            result=self.result | {"bundle": str(path)},
+            result=self.result | {"bundle": format_path(path)},
             meta={**provenance, **meta},
         )
-        self.result["bundle"] = str(path)
+        self.result["bundle"] = format_path(path)
         return path
 
 

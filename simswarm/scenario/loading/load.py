@@ -30,6 +30,7 @@ from simswarm.files.problems import (
     sort_problems,
 )
 from simswarm.files.yamltext import Document, Path
+from simswarm.quoting import format_path, quote
 from simswarm.scenario.grammar.moments import parse_event_id
 from simswarm.scenario.grammar.suggestions import REMOVED_EXTENSIONS
 from simswarm.scenario.loading.applications import lint_unreachable_hosts
@@ -383,10 +384,11 @@ class _Loader:
             )
             return None, self._problems
         if _is_stack(data):
-            hint = f"write a scenario for it: simswarm init {self._read_document.file}"
+            hint = f"write a scenario for it: simswarm init {quote(self._read_document.file)}"
             self._report_problem("E004", "this is a stack file, not a scenario", (), hint)
         elif _is_lesson(data):
-            hint = f"check and start it with: simswarm play --lesson {self._read_document.file}"
+            lesson = quote(self._read_document.file)
+            hint = f"check and start it with: simswarm play --lesson {lesson}"
             self._report_problem("E004", "this is a lesson, not a scenario", (), hint)
         elif "simswarm" not in data:
             self._report_problem("E004", "the format version is missing", (), "add: simswarm: 1")
@@ -717,7 +719,9 @@ def _drop_unknown_extension_keys_in_list(value: Any) -> Any:
 def _get_missing_files(data: Mapping[str, Any]) -> list[str]:
     """Return the paths under `missing_files`; the model reports values of the wrong type."""
     value = data.get("missing_files") or []
-    return [str(path) for path in (value if isinstance(value, list | tuple) else [value])]
+    return [
+        format_path(str(path)) for path in (value if isinstance(value, list | tuple) else [value])
+    ]
 
 
 def _expand_shorthands(data: dict[str, Any]) -> dict[str, Any]:

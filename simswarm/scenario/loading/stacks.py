@@ -30,6 +30,7 @@ from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.wording import reword_for_versions
 from simswarm.files.problems import Problem, ScenarioErrors, ScenarioHint
 from simswarm.files.yamltext import Document, Path
+from simswarm.quoting import format_path
 from simswarm.scenario.grammar.forms import describe_value
 from simswarm.scenario.loading.stack_files import (
     LoadedStack,
@@ -226,7 +227,7 @@ class StackReader:
         """Load a stack from a path, a list of paths or inline content; return a `Stack` as is."""
         namespace = None
         if isinstance(value, NamespacedFiles):
-            value, namespace = list(map(str, value.paths)), value.namespace
+            value, namespace = list(map(format_path, value.paths)), value.namespace
         sources = self._find_sources(value, path, name)
         if isinstance(sources, Stack):
             return sources
@@ -293,7 +294,7 @@ class StackReader:
             if text is None:
                 text = named.text(name, "stack")
             text = text.replace("\r\n", "\n").replace("\r", "\n")
-            document = StackDocument(text, str(file), client_of(self._client.name))
+            document = StackDocument(text, format_path(file), client_of(self._client.name))
             has_services = _is_inline_stack(document.data) and document.data["services"]
             if name != STDIN and not has_services:
                 named.warn_if_outside(name)

@@ -12,13 +12,13 @@ import codecs
 import errno
 import json
 import os
-import shlex
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Any, Literal
 
 from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean
 from simswarm.files.userfiles import open_file, read_file
+from simswarm.quoting import format_path, quote
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.scenario.text.confinement import OUTSIDE, Confinement
 from simswarm.swarm.base.errors import ScenarioError
@@ -46,7 +46,7 @@ def read_text(source: str | FilePath) -> tuple[str, str]:
     """
     if is_text(source):
         return _normalize_newlines(str(source)), TEXT_NAME
-    file = str(source)
+    file = format_path(source)
     try:
         return _normalize_newlines(read_text_file(FilePath(file))), file
     except UnreadableFileError as error:
@@ -58,7 +58,7 @@ def _explain_unreadable_scenario(file: str, reason: str) -> Problem:
     if file == "last" or file.endswith(".swrun"):
         reason = f"expected a scenario, but {file} names a run bundle"
         hint = (
-            f"`simswarm run {shlex.quote(file)}` accepts a saved run; here, pass its scenario "
+            f"`simswarm run {quote(file)}` accepts a saved run; here, pass its scenario "
             "file, or scenario.lock.yaml from the bundle, which is a ZIP archive"
         )
     else:
@@ -104,7 +104,7 @@ def format_mapping(scenario: Mapping[str, Any]) -> str:
             case None | str() | int() | float():
                 return value
             case os.PathLike():
-                return os.fspath(value)
+                return format_path(value)
             case Mapping():
                 return {str(key): simplify(item, f"{path}[{key!r}]") for key, item in value.items()}
             case list() | tuple() | range():

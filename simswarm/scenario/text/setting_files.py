@@ -7,6 +7,7 @@ from os.path import isfile
 from pathlib import Path
 from typing import Any
 
+from simswarm.quoting import format_path
 from simswarm.scenario.text.settings import SettingPathError, split_path
 
 _STACK = r"(stack|events/[^/]+/deploy(/stack)?)(/(?!(version|name|prune)$|x-)[^/]+)?"
@@ -55,7 +56,7 @@ def _resolve(keys: str, value: Any, origin: Path, folder: Path) -> Any:
         case list():
             return [_resolve(f"{keys}/{i}", item, origin, folder) for i, item in enumerate(value)]
         case str() if _FILE_KEYS.fullmatch(keys):
-            return str(origin / value)
+            return format_path(origin / value)
         case str() if _COMMAND_KEYS.fullmatch(keys):
             _refuse_ambiguous_files(value, origin, folder)
     return value

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TypeAlias
 
+from simswarm.quoting import format_path
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.text.files import SearchPaths
 
@@ -54,4 +55,4 @@ def make_absolute(stacks: StackPaths) -> StackPaths:
 
 def build_stack_setting(stacks: StackPaths) -> list[str] | dict[str, NamespacedFiles]:
     """Return the value for the key `stack` of a scenario."""
-    return dict(stacks) if isinstance(stacks, Mapping) else [str(path) for path in stacks]
+    return dict(stacks) if isinstance(stacks, Mapping) else [format_path(path) for path in stacks]

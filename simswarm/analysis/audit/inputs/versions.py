@@ -24,6 +24,7 @@ from simswarm.analysis.audit.inputs.stack_selection import (
     select_stacks,
 )
 from simswarm.files.problems import Problem, ScenarioErrors
+from simswarm.quoting import format_path
 from simswarm.scenario.text.files import SearchPaths
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -72,7 +73,7 @@ def read_versions(
             old = name_misaddressed_networks(_add_task_hosts(old, options, name), name)
             old_files = _locate_files(old, build_search_paths(older.matched, stacks))
             shared = describe_shared_files(old_files, _locate_files(current, {}))
-            compared = tuple(map(str, list_files(older.matched)))
+            compared = tuple(map(format_path, list_files(older.matched)))
             current = replace(current, compared_files=compared, comparison_scope=[*scope, *shared])
     return Versions(current, old, files)
 

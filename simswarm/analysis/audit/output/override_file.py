@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 
 from simswarm.analysis.audit.fixes.proposal import Pin
 from simswarm.analysis.audit.inputs.origin import OVERRIDE_HEADER, StackOrigin
 from simswarm.analysis.audit.report import Report
+from simswarm.quoting import quote
 from simswarm.scenario.loading.write import format_flow_style, format_scalar
 from simswarm.swarm.base.json_types import JsonObject
 
@@ -32,7 +32,7 @@ def format_label_commands(pins: Iterable[Pin], nodes: Nodes, *, prefix: str) -> 
             yield "# If they run on different nodes, merge their copies of the data first."
         yield "# The next command must show no other node."
         yield f"docker node ls --filter node.label={pin.label}"
-        yield f"docker node update --label-add {pin.label}=true {shlex.quote(node or 'NODE')}"
+        yield f"docker node update --label-add {pin.label}=true {quote(node or 'NODE')}"
 
 
 def format_override_file(report: Report, origin: StackOrigin, deploy: str, nodes: Nodes) -> str:

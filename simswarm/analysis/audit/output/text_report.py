@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -22,6 +21,7 @@ from simswarm.analysis.audit.output.saving import suggest_override_name
 from simswarm.analysis.audit.report import Entry, Report, get_report_column
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.files.problems import format_headline
+from simswarm.quoting import format_command
 
 WIDTH = 110
 _INDENT = " " * 3
@@ -75,7 +75,7 @@ class TextReport:
         if first is not None and is_failing and self.folder is not None:
             yield f"{_VERDICT_INDENT}Watch the first error:  {self._format_view(first.first)}"
         if command and report.changes.override:
-            fix = shlex.join((*command, "--fix", suggest_override_name(report.origins)))
+            fix = format_command(*command, "--fix", suggest_override_name(report.origins))
             yield f"{_VERDICT_INDENT}Write the fixes:        {fix}"
         if first is not None and is_failing:
             finding = first.first.finding
@@ -110,7 +110,7 @@ class TextReport:
             yield from (f"{_INDENT}watch:  {self._format_view(entry)}" for entry in group.entries)
 
     def _format_view(self, entry: Entry) -> str:
-        return shlex.join(("simswarm", "view", str((self.folder or Path()) / entry.file_name)))
+        return format_command("simswarm", "view", (self.folder or Path()) / entry.file_name)
 
     def _format_table(self) -> Iterator[str]:
         report = self.report

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 from typing import NamedTuple
 
+from simswarm.quoting import quote
 from simswarm.report.viewer import build_swarm_page
 from simswarm.report.viewer.recording import Recording
 from simswarm.runner.options import RunOptions
@@ -27,7 +27,7 @@ def replay_finding(scenario: str, fault_at: Instant, path: Path | None) -> Repla
     run = play(load_locked(scenario), RunOptions(keeps_summaries=True, digest=False))
     run.command = "simswarm audit STACK --out DIR"
     if path is not None:
-        run.command = f"simswarm run {shlex.quote(str(path))}"
+        run.command = f"simswarm run {quote(path)}"
     recording = run._recording()
     at = min(find_moment_of_damage(recording, fault_at), recording.end)
     return Replay(build_swarm_page(recording, at=at).html, at)

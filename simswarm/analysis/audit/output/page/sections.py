@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +20,7 @@ from simswarm.analysis.audit.output.page.table import get_anchor, render_table
 from simswarm.analysis.audit.report import Entry, Report
 from simswarm.analysis.audit.summary import Group, Summary
 from simswarm.analysis.audit.wording import describe_outcome
+from simswarm.quoting import quote
 from simswarm.report.viewer.page import escape_html
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.swarm.base.time import SECOND
@@ -96,7 +96,7 @@ class Sections:
             action = "how to watch"
             command = "simswarm audit STACK --out DIR"
             if self.folder is not None:
-                command = f"simswarm view {shlex.quote(str(self.folder / entry.file_name))}"
+                command = f"simswarm view {quote(self.folder / entry.file_name)}"
             content = _render_code([command])
         return (
             f'<details class="finding" id="{escape_html(get_anchor(entry))}"><summary>'
