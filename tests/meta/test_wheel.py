@@ -22,6 +22,7 @@ from tests.meta.installation import (
     check_commands,
     check_public_names,
     check_with_pytest,
+    run,
 )
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -47,7 +48,7 @@ def environment(tmp_path_factory) -> Path:
     (installed,) = metadata.distributions(path=[str(packages)])
     link_dependencies(installed, packages)
     (environment / "extras").mkdir()
-    link_dependencies(installed, environment / "extras", ("test", "lab", "serve"))
+    link_dependencies(installed, environment / "extras", ("test", "lab", "serve", "play"))
     return environment
 
 
@@ -88,3 +89,9 @@ def test_the_public_names_work_after_a_plain_install(environment, tmp_path):
 def test_the_other_public_names_work_with_their_extras(environment, tmp_path):
     extras = str(environment / "extras")
     check_with_pytest(environment, tmp_path, "with_extras.py", PYTHONPATH=extras)
+
+
+@pytest.mark.slow
+def test_the_smoke_test_passes(environment):
+    extras = str(environment / "extras")
+    run([environment / "bin/python", "tests/smoke.py"], ROOT, PYTHONPATH=extras)
