@@ -84,3 +84,22 @@ events: [{at: 1s, crash: w1}, {id: second, at: 2s, crash: w2}]
 expect: [running: {service: web, at_least: 3, seen_by: managers, after: second, within: 5s}]
 """)
     assert run.verdict == "fail"
+
+
+@pytest.mark.parametrize(
+    ("condition", "after", "within", "verdict"),
+    [
+        ("services.web.running == 3", "loss + 2s", "5s", "fail"),
+        ("services.web.running == 3", "10s", "5s", "fail"),
+        ("services.web.healthy == 2", "loss + 2s", "1m", "pass"),
+    ],
+)
+def test_only_a_state_from_before_the_fault_is_a_leftover(condition, after, within, verdict):
+    run = simswarm.run(f"""\
+simswarm: 1
+cluster: {{managers: 1, workers: 2}}
+stack: {{services: {{web: {{image: nginx, deploy: {{replicas: 3}}}}}}}}
+events: [{{id: loss, at: 10s, crash: w1}}]
+expect: [{{eventually: {condition}, after: {after}, within: {within}}}]
+""")
+    assert run.verdict == verdict
