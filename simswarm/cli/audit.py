@@ -20,9 +20,9 @@ from simswarm.cli.exits import (
     interrupt_on_sigterm,
     print_failure,
 )
+from simswarm.cli.options import EXECUTOR, JOBS, SCHEDULER, format_options
 from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import show_run_progress, show_spinner
-from simswarm.cli.run import format_options
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import (
     PIPELINE_FORMATS,
@@ -35,7 +35,6 @@ from simswarm.cli.state import (
     state,
     warn,
 )
-from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_secret_options
 from simswarm.files.userfiles import (
     OptionalOutput,
@@ -347,7 +346,7 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
     Returns:
         The path of its scenario file, and the node of each service that has a single task.
     """
-    from simswarm.cli.init import read_running_swarm, refuse_from_swarm_on_windows
+    from simswarm.cli.from_swarm import read_running_swarm, refuse_from_swarm_on_windows
 
     refuse_from_swarm_on_windows()
     from simswarm.live.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy

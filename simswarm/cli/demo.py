@@ -9,7 +9,8 @@ from typing import Annotated
 import typer
 
 from simswarm.cli.exits import VERDICTS, InvalidUsage, handle_errors
-from simswarm.cli.run import PREDICT, SEED, RunStoppedEarly, run_with_progress, save_and_report_run
+from simswarm.cli.options import PREDICT, SEED
+from simswarm.cli.running import RunStoppedEarly, run_with_progress, save_and_report_run
 from simswarm.cli.state import print_result, print_text
 
 

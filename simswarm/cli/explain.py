@@ -8,7 +8,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, count_requests, open_bundle, translate_bundle_errors
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.run import parse_time_option
+from simswarm.cli.options import parse_time_option
 from simswarm.cli.state import print_result, print_text, put
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_failure
-from simswarm.cli.state import print_detail, print_json, put, split_message, state, warn
+from simswarm.cli.exits import InvalidUsage, handle_errors
+from simswarm.cli.from_swarm import read_running_swarm, refuse_from_swarm_on_windows
+from simswarm.cli.state import print_detail, print_json, put, state
 from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides
 from simswarm.files.userfiles import (
     make_subfolder,
@@ -21,10 +21,6 @@ from simswarm.files.userfiles import (
     write_file,
 )
 from simswarm.quoting import format_path, quote
-from simswarm.swarm.base.errors import Unavailable
-
-if TYPE_CHECKING:
-    from simswarm.live.from_swarm.snapshot import Snapshot
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
@@ -185,24 +181,6 @@ def _generate_swarm_description(
         "check them for passwords before you share the files"
     )
     return files, notes
-
-
-def refuse_from_swarm_on_windows() -> None:
-    """Raise `InvalidUsage` on Windows, which can't import the modules that read a swarm."""
-    if sys.platform == "win32":
-        raise InvalidUsage("--from-swarm needs Linux or macOS; on Windows, use WSL")
-
-
-def read_running_swarm(context: str | None) -> Snapshot:
-    """Read the swarm of a Docker context. If that fails, print the reason and exit with code 6."""
-    from simswarm.live.from_swarm.snapshot import read_swarm
-
-    try:
-        return read_swarm(context)
-    except Unavailable as error:
-        warn(*split_message(f"error: {error.message}"))
-        print_failure(LIVE, error.message)
-        raise typer.Exit(LIVE) from None
 
 
 def _read_text(file: Path) -> str:

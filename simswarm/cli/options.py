@@ -1,8 +1,82 @@
-"""Parses the options that several commands share."""
+"""Declares, parses and formats the options that several commands share."""
 
 from __future__ import annotations
 
-from simswarm.cli.exits import InvalidUsage
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from simswarm.cli.exits import (
+    InvalidUsage,
+)
+from simswarm.cli.variables import (
+    build_variable_overrides,
+    redact_secret_options,
+)
+from simswarm.files.userfiles import check_outputs
+from simswarm.quoting import format_path
+
+FILE = Annotated[
+    str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
+]
+
+SET = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="PATH=VALUE",
+        help="Override a scenario setting, such as cluster.managers=5. Repeatable.",
+    ),
+]
+
+SEED = Annotated[
+    int | None,
+    typer.Option(min=0, metavar="N", help="Use this random seed instead of the scenario's seed."),
+]
+
+PREDICT = Annotated[
+    bool,
+    typer.Option(
+        "--predict", help="Pause before each key event, so that you can predict what happens next."
+    ),
+]
+
+OUT = Annotated[
+    Path | None, typer.Option(metavar="DIR", help="Save the run bundle in this directory.")
+]
+
+TRACE = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="Write the trace to this file, as NDJSON.")
+]
+
+JOBS = Annotated[
+    int | None,
+    typer.Option(
+        "-j",
+        "--jobs",
+        min=1,
+        metavar="N",
+        help="The number of worker processes. Default: one per CPU core.",
+    ),
+]
+
+EXECUTOR = Annotated[
+    str,
+    typer.Option(
+        metavar="local|dask", help="Run on local processes, or on the workers of a Dask cluster."
+    ),
+]
+
+SCHEDULER = Annotated[
+    str | None,
+    typer.Option(
+        metavar="ADDRESS", help="The address of the Dask scheduler, such as tls://10.0.0.1:8786."
+    ),
+]
+
+NO_OPTIONS: Mapping[str, object] = {}
 
 
 def read_seeds(text: str, *, start: int = 1, is_limited: bool = True) -> range:
@@ -13,3 +87,85 @@ def read_seeds(text: str, *, start: int = 1, is_limited: bool = True) -> range:
         return parse_seed_range(text, start=start, is_limited=is_limited)
     except ValueError as error:
         raise InvalidUsage(f"--seeds {text}: {error}") from None
+
+
+def build_overrides(
+    set: list[str] | None, env: Sequence[str] | None, env_files: Sequence[Path] | None
+) -> dict[str, Any]:
+    """Return the scenario overrides from `--set`, `--env` and `--env-file`, keyed by path."""
+    return parse_set_options(set or []) | build_variable_overrides(env, env_files)
+
+
+def parse_set_options(assignments: list[str]) -> dict[str, Any]:
+    """Parse the values of `--set` (`PATH=VALUE`) to a dict from path to value."""
+    from simswarm.scenario.text.settings import SettingPathError, parse_setting
+
+    values: dict[str, Any] = {}
+    for word in assignments:
+        try:
+            path, value = parse_setting(word)
+        except SettingPathError as error:
+            raise InvalidUsage(f"--set: {error.message} ({error.hint})") from None
+        values[path] = value
+    return values
+
+
+def parse_time_option(text: str, flag: str) -> int:
+    """Parse the value of a command-line option that selects a time in a run."""
+    if text.strip().startswith("-"):
+        raise InvalidUsage(f"{flag} {text}: times before t = 0 can't be selected")
+    return parse_duration_option(text, flag)
+
+
+def parse_duration_option(text: str, flag: str) -> int:
+    """Parse the value of a command-line option as a duration."""
+    from simswarm.swarm.base.time import parse_duration
+
+    if text.strip().startswith("-"):
+        raise InvalidUsage(f"{flag} {text}: the value must not be negative")
+    try:
+        return parse_duration(text)
+    except ValueError as error:
+        raise InvalidUsage(f"{flag} {text}: {error}") from None
+
+
+def check_run_outputs(out: Path | None, trace: Path | None) -> None:
+    """Reject `--out` and `--trace` paths that would overwrite an input file or the run's bundle."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
+
+    if out is not None and out.suffix == SUFFIX and not out.is_dir():
+        raise InvalidUsage(
+            f"--out {out}: expected a directory, in which the bundle gets a generated name; "
+            f"use --out {out.parent}"
+        )
+    if trace is not None and trace.is_dir():
+        raise InvalidUsage(f"--trace {trace} is a directory; expected a file")
+    check_outputs({"--trace": trace}, out or DEFAULT_FOLDER)
+    # The bundle's name contains the digest, which is known only after the run.
+    if trace is not None and trace.suffix == SUFFIX:
+        raise InvalidUsage(f"--trace {trace}: {SUFFIX} is for bundles; use a name like run.ndjson")
+
+
+def build_rerun_arguments(
+    file: str,
+    set: Sequence[str] | None,
+    env: Sequence[str] | None = None,
+    env_files: Sequence[Path] | None = None,
+    others: Mapping[str, object] = NO_OPTIONS,
+) -> list[str]:
+    """Return the arguments that repeat a run, without the values of secrets."""
+    settings, variables = redact_secret_options(set, env)
+    options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
+    return [format_path(file), *format_options(options)]
+
+
+def format_options(values: Mapping[str, object]) -> list[str]:
+    """Return the command-line words for the options that are set. A list repeats its option."""
+    words = []
+    for option, value in values.items():
+        if value is True:
+            words.append(option)
+        elif value:
+            for item in value if isinstance(value, list) else [value]:
+                words += [option, format_path(item) if isinstance(item, Path) else str(item)]
+    return words

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.cli.display import has_display
 from simswarm.cli.exits import (
     FAILED,
     USAGE,
@@ -21,11 +22,10 @@ from simswarm.cli.exits import (
     handle_errors,
     refuse_options,
 )
-from simswarm.cli.run import SEED
+from simswarm.cli.options import SEED
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_status, put, state, warn
 from simswarm.cli.strategy import STRATEGY
-from simswarm.cli.view import has_display
 
 if TYPE_CHECKING:
     from simswarm.play.lessons import Lesson

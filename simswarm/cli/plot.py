@@ -237,7 +237,7 @@ def _plot_topology(source: Path) -> Drawing:
 
 def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import count_requests, open_bundle, translate_bundle_errors
-    from simswarm.cli.run import parse_time_option
+    from simswarm.cli.options import parse_time_option
     from simswarm.report.plots import PLOTS
 
     opened = open_bundle(str(bundle))

@@ -8,7 +8,8 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle, warn_if_not_repeatable
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
-from simswarm.cli.run import get_exit_code, parse_time_option, run_with_progress
+from simswarm.cli.options import parse_time_option
+from simswarm.cli.running import get_exit_code, run_with_progress
 from simswarm.cli.state import print_detail, print_json, put, state, warn
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_function_differs
 from simswarm.quoting import format_path

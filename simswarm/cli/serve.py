@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.run import SEED, SET, build_overrides
+from simswarm.cli.options import SEED, SET, build_overrides
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_json, print_status, put, state
 from simswarm.cli.variables import ENV, ENV_FILE

@@ -12,7 +12,7 @@ from simswarm.cli.exits import (
     InvalidUsage,
     handle_errors,
 )
-from simswarm.cli.run import parse_duration_option
+from simswarm.cli.options import parse_duration_option
 from simswarm.cli.state import print_json_stream, put, state
 from simswarm.swarm.base.errors import InvalidSpec
 

@@ -22,11 +22,16 @@ from simswarm.cli.calibration import (
     write_calibration,
 )
 from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage, refuse_options
-from simswarm.cli.live import ALLOW_PRIVILEGES, ON, build_live_options, check_before_run, live
-from simswarm.cli.options import read_seeds
+from simswarm.cli.live_setup import (
+    ALLOW_PRIVILEGES,
+    ON,
+    build_live_options,
+    check_before_run,
+    handle_live_errors,
+)
+from simswarm.cli.options import FILE, JOBS, SET, build_overrides, build_rerun_arguments, read_seeds
 from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import show_run_progress, show_simulation_progress, show_spinner
-from simswarm.cli.run import FILE, SET, build_overrides, build_rerun_arguments
 from simswarm.cli.state import (
     print_detail,
     print_result,
@@ -36,7 +41,6 @@ from simswarm.cli.state import (
     split_message,
     state,
 )
-from simswarm.cli.sweep import JOBS
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.files.userfiles import OptionalOutput, check_outputs, make_folder
 from simswarm.quoting import format_command, quote
@@ -95,7 +99,7 @@ OUT = Annotated[
 ]
 
 
-@live
+@handle_live_errors
 def validate(
     file: FILE,
     on: ON = "",

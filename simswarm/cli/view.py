@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -11,17 +9,18 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.bundles import open_bundle, translate_bundle_errors
+from simswarm.cli.display import has_display
 from simswarm.cli.exits import InvalidUsage, handle_errors
-from simswarm.cli.outputs import save_run
-from simswarm.cli.run import (
+from simswarm.cli.options import (
     SEED,
     SET,
     build_rerun_arguments,
     parse_duration_option,
     parse_set_options,
     parse_time_option,
-    run_with_progress,
 )
+from simswarm.cli.outputs import save_run
+from simswarm.cli.running import run_with_progress
 from simswarm.cli.state import print_result, print_status, put
 from simswarm.cli.strategy import STRATEGY, apply_strategy_option, load_bundle_scenario
 from simswarm.files.userfiles import check_outputs, is_protected_input_file
@@ -229,9 +228,3 @@ def _read_with_full_trace(bundle: Bundle, strategy: str | None) -> Recording:
             "view its scenario instead"
         )
     return replace(again._recording(), command=bundle.command)
-
-
-def has_display() -> bool:
-    """Return True if this process can probably open a graphical browser."""
-    desktop = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
-    return desktop or (sys.platform in ("darwin", "win32") and "SSH_CONNECTION" not in os.environ)

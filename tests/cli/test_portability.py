@@ -13,8 +13,8 @@ import pytest
 
 from simswarm import quoting
 from simswarm.cli.app import run
+from simswarm.cli.options import build_rerun_arguments
 from simswarm.cli.outputs import identify_file
-from simswarm.cli.run import build_rerun_arguments
 from simswarm.cli.show import format_run_command
 from simswarm.extras import install_command
 
@@ -79,7 +79,7 @@ def test_a_hint_quotes_its_file(monkeypatch, tmp_path, capsys):
 @pytest.mark.parametrize("command", ["init", "audit"])
 def test_reading_a_swarm_is_refused_on_windows(command, monkeypatch, tmp_path, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("simswarm.cli.init.sys", SimpleNamespace(platform="win32"))
+    monkeypatch.setattr("simswarm.cli.from_swarm.sys", SimpleNamespace(platform="win32"))
     assert run([command, "--from-swarm"]) == 2
     assert "--from-swarm needs Linux or macOS" in capsys.readouterr().err
 

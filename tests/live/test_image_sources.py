@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from docker import errors
 
-from simswarm.cli import live
+from simswarm.cli import live, live_setup
 from simswarm.cli.app import run as simswarm
 from simswarm.live import session
 from simswarm.live.hosts import choice, image_sources
@@ -67,7 +67,7 @@ def engines(monkeypatch, tmp_path):
                 module, "connect", lambda variables, _: found[Path(variables["DOCKER_HOST"]).name]
             )
         backend = {"text": "", "lacks": [], "lacks_ipvs": False, "usable": True}
-        monkeypatch.setattr(live, "_check_backend", lambda *_: backend)
+        monkeypatch.setattr(live, "check_backend", lambda *_: backend)
         monkeypatch.setattr(session, "start_swarm", lambda *_: pytest.fail("a swarm was started"))
         monkeypatch.chdir(tmp_path)
         Path("s.yaml").write_text(SCENARIO)
@@ -128,7 +128,9 @@ def test_an_image_for_another_architecture_is_refused_before_the_start(engines, 
 
 def test_images_are_checked_for_the_machines_that_get_hosts(engines):
     def list_errors(on, settings=None, folder=None):
-        _, problems = live.check_before_run("s.yaml", settings or {}, LiveOptions(on=on), folder)
+        _, problems = live_setup.check_before_run(
+            "s.yaml", settings or {}, LiveOptions(on=on), folder
+        )
         return [problem.code for problem in problems if problem.is_error]
 
     engines["default"].build("new", "arm64")
