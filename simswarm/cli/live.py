@@ -30,10 +30,8 @@ from simswarm.cli.live_setup import (
     EngineName,
     SwarmName,
     build_live_options,
-    check_backend,
     check_before_run,
     handle_live_errors,
-    make_image_lookup,
     read_live_scenario,
 )
 from simswarm.cli.options import (
@@ -64,6 +62,7 @@ from simswarm.quoting import format_command, quote
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
     from simswarm.live.masking import SwarmSecrets
+    from simswarm.live.preflight import BackendStatus
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
     from simswarm.runner.results.run import Run
@@ -129,42 +128,42 @@ def check(
     Example:
         simswarm live check scenario.yaml --swarm docker
     """
-    from simswarm.live.support import check_live_support
+    from simswarm.live.preflight import check_backend_and_scenario
 
     settings = build_overrides(set, env, env_file)
     options = build_live_options(swarm, engine, on, allow_privileges=allow_privileges)
     reading = read_live_scenario(file, settings)
-    backend = check_backend(reading.scenario, options)
-    has_image = make_image_lookup(reading.scenario, options)
-    problems = check_live_support(reading, options, has_image, lacks_ipvs=backend["lacks_ipvs"])
+    backend, problems = check_backend_and_scenario(reading, options)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_live_support_report(file, backend, problems, len(refused))
     else:
         found = [problem.to_json() for problem in problems]
-        print_json({"file": file, "backend": backend, "refused": len(refused), "problems": found})
-    if refused or not backend["usable"]:
+        print_json(
+            {"file": file, "backend": backend.to_json(), "refused": len(refused), "problems": found}
+        )
+    if refused or not backend.is_usable:
         raise typer.Exit(LIVE)
 
 
 def _print_live_support_report(
-    file: str, backend: dict[str, Any], problems: list[Problem], refused: int
+    file: str, backend: BackendStatus, problems: list[Problem], refused: int
 ) -> None:
     from simswarm.live.support import LIVE_ACTIONS
 
-    put(f"backend   {backend['text']}")
-    for lack in backend["lacks"]:
-        print_text(f"{'missing' if lack['fatal'] else 'note':<9} {lack['text']}")
+    put(f"backend   {backend.text}")
+    for requirement in backend.unmet_requirements:
+        print_text(f"{'missing' if requirement.is_fatal else 'note':<9} {requirement.text}")
     print_text(f"supports  {' '.join(LIVE_ACTIONS)} · traffic (HTTP)")
     for problem in problems:
         put(*problem.text().splitlines())
     if refused:
         print_text(f"{file}: {refused} refused")
-    elif backend["reachable"] is None:
+    elif backend.is_reachable is None:
         print_text(f"{file}: can't be run live without the `live` extra; no engine was checked")
-    elif not backend["reachable"]:
+    elif not backend.is_reachable:
         print_text(f"{file}: can't be run live without an engine; its images weren't checked")
-    elif not backend["usable"]:
+    elif not backend.is_usable:
         print_text(f"{file}: can't be run live on these machines")
     else:
         print_text(f"{file}: can be run live{', with the differences above' if problems else ''}")

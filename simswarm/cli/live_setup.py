@@ -15,7 +15,6 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.cli.strategy import apply_strategy_option
-from simswarm.extras import MissingExtra, needed_by
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
@@ -110,19 +109,10 @@ def check_before_run(
     Raises:
         ScenarioErrors: The scenario is invalid, or uses unsupported features.
     """
-    from simswarm.live.docker_swarm.ipvs import check_without_ipvs
-    from simswarm.live.support import check_live_support
+    from simswarm.live.preflight import check_scenario
 
     reading = read_live_scenario(file, settings, strategy)
-    has_image = make_image_lookup(reading.scenario, options, folder)
-    scenario = reading.scenario
-    problems = check_live_support(reading, options, has_image)
-    if options.kind != "docker" or any(problem.is_error for problem in problems):
-        return scenario, problems
-    # Probing the machines starts containers, so it is done only if the answer matters.
-    if any(check_without_ipvs(scenario)) and check_backend(scenario, options)["lacks_ipvs"]:
-        problems = check_live_support(reading, options, has_image, lacks_ipvs=True)
-    return scenario, problems
+    return reading.scenario, check_scenario(reading, options, folder)
 
 
 def read_live_scenario(file: str, settings: dict[str, Any], strategy: str | None = None) -> Reading:
@@ -140,58 +130,3 @@ def read_live_scenario(file: str, settings: dict[str, Any], strategy: str | None
     reading = reading._replace(scenario=apply_strategy_option(reading.scenario, strategy))
     require_supported_scenario(reading.scenario)
     return reading
-
-
-def check_backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
-    """Check the machines that would run a scenario, and describe them."""
-    from simswarm.live.session import plan_hosts
-    from simswarm.swarm.base.errors import Unavailable
-
-    backend: dict[str, Any] = {"engine": options.engine, "reachable": True, "usable": True}
-    backend |= {"lacks": [], "lacks_ipvs": False}
-    if not options.has_hosts:
-        return backend | {"text": "none: containers in memory"}
-    try:
-        with needed_by("simswarm live"):
-            from simswarm.live.hosts.requirements import MISSING_IPVS
-            from simswarm.live.hosts.start import survey
-
-        surveys = list(survey(plan_hosts(scenario, options)))
-    except MissingExtra as error:
-        # The engine can't be contacted without the extra, so its state is unknown.
-        return backend | {"reachable": None, "usable": False, "text": error.message}
-    except Unavailable as error:
-        return backend | {"reachable": False, "usable": False, "text": error.message}
-    lacks = [
-        {"text": lack.text(machine_survey.machine.name), "fatal": lack.is_fatal}
-        for machine_survey in surveys
-        for lack in machine_survey.problems
-    ]
-    text = "; ".join(
-        f"{machine_survey.machine.name}: {machine_survey.engine}" for machine_survey in surveys
-    )
-    return backend | {
-        "text": text,
-        "lacks": lacks,
-        "lacks_ipvs": any(MISSING_IPVS in machine_survey.problems for machine_survey in surveys),
-        "usable": not any(lack["fatal"] for lack in lacks),
-    }
-
-
-def make_image_lookup(
-    scenario: Scenario, options: LiveOptions, folder: StateFolder | None = None
-) -> Callable[[str], bool] | None:
-    """Return a function that checks if an image is available, or None if that can't be checked."""
-    from simswarm.live.session import plan_hosts
-    from simswarm.swarm.base.errors import Unavailable
-
-    if not options.has_hosts:
-        return None
-    running = folder.load().hosts if folder is not None and folder.exists else None
-    try:
-        with needed_by("simswarm live"):
-            from simswarm.live.hosts.image_sources import find_image
-        machines = (running or plan_hosts(scenario, options)).machines
-    except (Unavailable, MissingExtra):
-        return None
-    return functools.cache(lambda name: find_image(machines, name) is not None)

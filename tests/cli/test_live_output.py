@@ -68,7 +68,7 @@ def test_check_does_not_blame_the_engine_for_a_missing_extra(capsys, monkeypatch
     def refuse(feature):
         raise MissingExtra(f"{feature} needs the extra [live]")
 
-    monkeypatch.setattr("simswarm.cli.live_setup.needed_by", refuse)
+    monkeypatch.setattr("simswarm.live.preflight.needed_by", refuse)
     Path("a.yaml").write_text("simswarm: 1\nuntil: 1s")
     assert run(["live", "check", "a.yaml"]) == 6
     assert "can't be run live without the `live` extra" in capsys.readouterr().out

@@ -9,9 +9,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from docker import errors
 
-from simswarm.cli import live, live_setup
+from simswarm.cli import live_setup
 from simswarm.cli.app import run as simswarm
-from simswarm.live import session
+from simswarm.live import preflight, session
 from simswarm.live.hosts import choice, image_sources
 from simswarm.live.hosts.plan import HostPlan, UnusableImage
 from simswarm.live.options import LiveOptions
@@ -66,8 +66,8 @@ def engines(monkeypatch, tmp_path):
             monkeypatch.setattr(
                 module, "connect", lambda variables, _: found[Path(variables["DOCKER_HOST"]).name]
             )
-        backend = {"text": "", "lacks": [], "lacks_ipvs": False, "usable": True}
-        monkeypatch.setattr(live, "check_backend", lambda *_: backend)
+        backend = preflight.BackendStatus("docker", "")
+        monkeypatch.setattr(preflight, "_check_backend", lambda *_: backend)
         monkeypatch.setattr(session, "start_swarm", lambda *_: pytest.fail("a swarm was started"))
         monkeypatch.chdir(tmp_path)
         Path("s.yaml").write_text(SCENARIO)

@@ -5,6 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from simswarm.cli import live_setup
+from simswarm.live import preflight
 from simswarm.live.options import LiveOptions
 from simswarm.live.support import check_live_support
 from simswarm.scenario.loading.load import read_scenario
@@ -61,11 +62,11 @@ def test_a_flow_to_a_host_port_needs_no_ipvs():
 def test_a_run_probes_for_ipvs_and_warns_only_if_it_needs_it(
     tmp_path, monkeypatch, text, swarm, is_affected
 ):
-    probe = Mock(return_value={"lacks_ipvs": True})
-    monkeypatch.setattr(live_setup, "check_backend", probe)
+    probe = Mock(return_value=preflight.BackendStatus("docker", "", lacks_ipvs=True))
+    monkeypatch.setattr(preflight, "_check_backend", probe)
     file = tmp_path / "scenario.yaml"
     file.write_text(STACK + text)
-    monkeypatch.setattr(live_setup, "make_image_lookup", lambda *_: None)
+    monkeypatch.setattr(preflight, "_make_image_lookup", lambda *_: None)
     _, problems = live_setup.check_before_run(str(file), {}, LiveOptions(swarm))
     assert any("IPVS" in problem.message for problem in problems) == is_affected
     assert probe.called == is_affected
