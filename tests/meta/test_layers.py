@@ -5,9 +5,12 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
+
+from simswarm.cli.app import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -24,6 +27,13 @@ def test_all_contracts_are_kept():
     assert result.returncode == 0, result.stdout
 
 
+def test_the_independence_contract_lists_every_command():
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["importlinter"]
+    contracts = {contract["name"]: contract for contract in settings["contracts"]}
+    commands = {f"simswarm.cli.{target.partition(':')[0]}" for target in COMMANDS.values()}
+    assert set(contracts["no command imports another command"]["modules"]) == commands
+
+
 IO_MODULES = [
     "ctypes", "fcntl", "glob", "http", "io", "locale", "mmap", "pathlib", "platform", "shutil",
     "signal", "sys",
@@ -37,6 +47,7 @@ FORBIDDEN_IMPORTS = [
     ("worlds.live.driver", "cryptography"),
     ("swarm.pki.encryption", "secrets"),
     ("runner.runner", "simswarm.hunt"),
+    ("cli.demo", "simswarm.cli.run"),
     ("hunt.search", "tests"),
     ("runner.fork", "simswarm.analysis.audit"),
     ("live.runner", "simswarm.analysis.audit"),
