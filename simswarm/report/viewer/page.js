@@ -59,11 +59,17 @@ function setChildren(element, ...children) {
 function updateChildren(element, ...children) {
   const keyOf = (node) => `${node.nodeName} ${node.dataset?.key}`;
   const existing = groupBy(element.childNodes, keyOf);
-  arrange(element, children.flat(Infinity).filter(Boolean).map((child) => {
-    const node = child instanceof Node ? child : new Text(child);
-    const old = existing.get(keyOf(node))?.shift();
-    return old ? copyNode(node, old) : node;
-  }));
+  arrange(
+    element,
+    children
+      .flat(Infinity)
+      .filter(Boolean)
+      .map((child) => {
+        const node = child instanceof Node ? child : new Text(child);
+        const old = existing.get(keyOf(node))?.shift();
+        return old ? copyNode(node, old) : node;
+      }),
+  );
 }
 
 function copyNode(source, target) {
@@ -71,7 +77,8 @@ function copyNode(source, target) {
     if (target.data !== source.data) target.data = source.data;
     return target;
   }
-  for (const name of target.getAttributeNames()) if (!source.hasAttribute(name)) target.removeAttribute(name);
+  for (const name of target.getAttributeNames())
+    if (!source.hasAttribute(name)) target.removeAttribute(name);
   for (const { name, value } of source.attributes) {
     if (target.getAttribute(name) === value) continue;
     if (name === "style") target.style.cssText = value;
@@ -180,15 +187,35 @@ const STATUSES = {
   gone: "believed to run, but gone",
   abandoned: "gone, marked for shutdown",
 };
-const SYMBOLS = { running: "■", newer: "▲", starting: "□", stopping: "↓", gone: "×", abandoned: "·" };
-const EDGES = { call: "calls", inferred: "inferred (assumed)", optional: "optional", needs: "needs" };
-const taskSymbol = ({ status, version }) => SYMBOLS[status === "running" && version?.newer ? "newer" : status];
+const SYMBOLS = {
+  running: "■",
+  newer: "▲",
+  starting: "□",
+  stopping: "↓",
+  gone: "×",
+  abandoned: "·",
+};
+const EDGES = {
+  call: "calls",
+  inferred: "inferred (assumed)",
+  optional: "optional",
+  needs: "needs",
+};
+const taskSymbol = ({ status, version }) =>
+  SYMBOLS[status === "running" && version?.newer ? "newer" : status];
 const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
 const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
-const runningOf = (count, { replicas }) => `${count}${replicas === null ? "" : ` of ${replicas}`} running`;
+const runningOf = (count, { replicas }) =>
+  `${count}${replicas === null ? "" : ` of ${replicas}`} running`;
 const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : "not in a swarm");
 const isMember = (node) => Boolean(node.status || node.role);
-const faultsOf = (node) => [node.outage === "booting" ? "booting…" : node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
+const faultsOf = (node) =>
+  [
+    node.outage === "booting" ? "booting…" : node.outage && `✕ ${node.outage}`,
+    node.links,
+    node.disk,
+    node.remark,
+  ].filter(Boolean);
 
 /** Describe a machine's memory (a `MemoryView` of tracks.py) at the time `now`, if it is declared. */
 function memoryAt(memory, now) {
@@ -197,7 +224,10 @@ function memoryAt(memory, now) {
   const used = initial + (growth * (now - since)) / 1000;
   const [unit, size, digits] = total >= 2 ** 30 ? ["GiB", 2 ** 30, 1] : ["MiB", 2 ** 20, 0];
   const format = (bytes) => Number((bytes / size).toFixed(digits));
-  return { text: `memory ${format(used)} of ${format(total)} ${unit}`, isTight: used >= TIGHT_MEMORY * total };
+  return {
+    text: `memory ${format(used)} of ${format(total)} ${unit}`,
+    isTight: used >= TIGHT_MEMORY * total,
+  };
 }
 
 /** List a node's volumes and directories (from node_data.py), beginning with those in trouble. */
@@ -206,8 +236,15 @@ function storedData(data) {
   const others = data.filter(([, warning]) => !warning).map(([name]) => name);
   const more = others.length > MAX_VOLUMES ? ` and ${others.length - MAX_VOLUMES} more` : "";
   return [
-    ...warned.map(([name, warning]) => html("p", "stored alarm", `${name.startsWith("/") ? "directory" : "volume"} ${name}: ${warning}`)),
-    others.length > 0 && html("p", "stored muted", `stores ${others.slice(0, MAX_VOLUMES).join(", ")}${more}`),
+    ...warned.map(([name, warning]) =>
+      html(
+        "p",
+        "stored alarm",
+        `${name.startsWith("/") ? "directory" : "volume"} ${name}: ${warning}`,
+      ),
+    ),
+    others.length > 0 &&
+      html("p", "stored muted", `stores ${others.slice(0, MAX_VOLUMES).join(", ")}${more}`),
   ];
 }
 
@@ -226,8 +263,23 @@ class TaskPanel {
     this.heading = html("h3");
     this.body = html("div");
     const onkeydown = (event) => event.key === "Escape" && close();
-    this.element = html("section", { class: "path", tabindex: -1, hidden: "", "aria-label": `${label}path of the task`, onkeydown },
-      html("div", "name", this.heading, html("button", { onclick: close }, "Close", html("kbd", {}, "Esc"))), this.body);
+    this.element = html(
+      "section",
+      {
+        class: "path",
+        tabindex: -1,
+        hidden: "",
+        "aria-label": `${label}path of the task`,
+        onkeydown,
+      },
+      html(
+        "div",
+        "name",
+        this.heading,
+        html("button", { onclick: close }, "Close", html("kbd", {}, "Esc")),
+      ),
+      this.body,
+    );
   }
 
   /** Draw a task's steps up to the time `now`, and those that remain then. Without a task, hide the panel. */
@@ -238,9 +290,10 @@ class TaskPanel {
     updateChildren(this.heading, `Path of ${name} `, html("code", "muted", task.id));
     const remainder = progress[lastUpTo(progress, now)];
     if (!remainder) {
-      const note = entry?.length === 1
-        ? `This page has the paths of only ${paths.limit} tasks. To see this one, run: simswarm explain RUN task ${task.id}`
-        : "This task doesn't exist at this time.";
+      const note =
+        entry?.length === 1
+          ? `This page has the paths of only ${paths.limit} tasks. To see this one, run: simswarm explain RUN task ${task.id}`
+          : "This task doesn't exist at this time.";
       updateChildren(this.body, html("p", "muted", note));
       return;
     }
@@ -249,7 +302,14 @@ class TaskPanel {
       ...paths.remainders[remainder[1]].map((step) => [null, ...paths.steps[step]]),
     ];
     const current = rows.findIndex(([, , status]) => status === "waiting");
-    updateChildren(this.body, html("ol", {}, rows.map((row, n) => this.step(row, rows[n - 1], n === current))));
+    updateChildren(
+      this.body,
+      html(
+        "ol",
+        {},
+        rows.map((row, n) => this.step(row, rows[n - 1], n === current)),
+      ),
+    );
   }
 
   /** Draw one step. Successive steps of a component share its name. */
@@ -258,11 +318,27 @@ class TaskPanel {
     const continues = previous?.[1] === component;
     // Backticks enclose a request.
     const parts = text.split("`").map((part, n) => (n % 2 ? html("code", {}, part) : part));
-    return html("li", { class: `is-${status}${continues ? " continues" : ""}`, "aria-current": isCurrent && "step" },
+    return html(
+      "li",
+      {
+        class: `is-${status}${continues ? " continues" : ""}`,
+        "aria-current": isCurrent && "step",
+      },
       html("span", "muted", isRecorded && `${(t / 1000).toFixed(3)} s`),
       html("span", { class: "bullet", "aria-hidden": true }, STEP_SYMBOLS[status]),
-      html("span", {}, html("span", continues ? "spoken" : "", html("b", {}, component), " ", html("span", "muted", node))),
-      html("span", "decision", parts));
+      html(
+        "span",
+        {},
+        html(
+          "span",
+          continues ? "spoken" : "",
+          html("b", {}, component),
+          " ",
+          html("span", "muted", node),
+        ),
+      ),
+      html("span", "decision", parts),
+    );
   }
 }
 
@@ -277,7 +353,16 @@ class RunView {
    * `label` and `parting`, the time of the first difference, are for one of two compared runs.
    */
   constructor({ seek, select, controls, label = "", parting = null }) {
-    Object.assign(this, { seek, select, controls, label, parting, cards: new Map(), lines: [], nodes: [] });
+    Object.assign(this, {
+      seek,
+      select,
+      controls,
+      label,
+      parting,
+      cards: new Map(),
+      lines: [],
+      nodes: [],
+    });
     this.moment = html("div", { class: "moment", "aria-live": "polite" });
     this.services = html("ul", "services");
     this.graph = html("div", { hidden: "" });
@@ -288,12 +373,26 @@ class RunView {
     this.taskPanel = new TaskPanel(label, () => this.follow(null));
     this.drawn = new WeakMap();
     this.details = { nodes: new Map(), services: new Map() }; // further texts by name, which a host may set
-    this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
-      html("h2", {}, "Story"), html("ol"));
-    this.stage = html("div", "stage", html("h2", "spoken", "Nodes"), this.graph, this.services, this.sides,
-      html("div", "pinned", this.inspector, this.queue), this.taskPanel.element, this.legend);
+    this.story = html(
+      "section",
+      { class: "story", tabindex: 0, "aria-label": `${label}story` },
+      html("h2", {}, "Story"),
+      html("ol"),
+    );
+    this.stage = html(
+      "div",
+      "stage",
+      html("h2", "spoken", "Nodes"),
+      this.graph,
+      this.services,
+      this.sides,
+      html("div", "pinned", this.inspector, this.queue),
+      this.taskPanel.element,
+      this.legend,
+    );
     // An update may move a button away from the pointer in the middle of a click.
-    this.sides.onpointerdown = ({ target, pointerId }) => target.closest("button")?.setPointerCapture(pointerId);
+    this.sides.onpointerdown = ({ target, pointerId }) =>
+      target.closest("button")?.setPointerCapture(pointerId);
     this.element = html("div", "run", this.moment, this.stage, this.story);
   }
 
@@ -310,19 +409,33 @@ class RunView {
     this.tasks = run.tasks.map(([service, slot, image, track], n) => {
       const [id] = run.paths.tasks[n];
       const version = versions.get(service)?.get(image);
-      return track.map(([t, state]) => [t, state && { id, service, slot, image, version, ...run.states[state] }]);
+      return track.map(([t, state]) => [
+        t,
+        state && { id, service, slot, image, version, ...run.states[state] },
+      ]);
     });
     this.calls = run.calls && new CallGraph(run.calls, this.hues, this.label);
     setChildren(this.graph, this.calls?.element).hidden = !this.calls;
     this.stage.classList.toggle("dense", this.dense);
     this.stage.classList.toggle("compact", !this.dense && run.nodes.length > ROOMY_CARDS);
-    this.cards = new Map(run.nodes.map(([name]) => [name, this.cards.get(name) ?? this.createCard(name)]));
+    this.cards = new Map(
+      run.nodes.map(([name]) => [name, this.cards.get(name) ?? this.createCard(name)]),
+    );
     this.updateLines();
     this.legend.hidden = !run.tasks.length;
-    updateChildren(this.legend,
+    updateChildren(
+      this.legend,
       Object.entries(STATUSES).map(([status, words]) =>
-        html("li", {}, this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"), ` ${words}`)),
-      this.dense && html("li", {}, `${SYMBOLS.newer} running the next version. Select a node to see its card.`));
+        html(
+          "li",
+          {},
+          this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"),
+          ` ${words}`,
+        ),
+      ),
+      this.dense &&
+        html("li", {}, `${SYMBOLS.newer} running the next version. Select a node to see its card.`),
+    );
   }
 
   /** Create a node's card. Its first child is redrawn; the timer and the host's controls stay. */
@@ -331,16 +444,29 @@ class RunView {
       this.inspect(name);
       this.select?.(name);
     };
-    return html("li", { tabindex: 0, onfocus }, html("div"),
-      html("div", { class: "timer", hidden: "" }), this.controls?.(name));
+    return html(
+      "li",
+      { tabindex: 0, onfocus },
+      html("div"),
+      html("div", { class: "timer", hidden: "" }),
+      this.controls?.(name),
+    );
   }
 
   updateLines() {
     const { story } = this.run;
-    this.lines = story.map((_, n) => this.lines[n] ??
-      html("li", {}, html("button", { tabindex: -1, onclick: () => this.seek(this.run.story[n][0]) })));
+    this.lines = story.map(
+      (_, n) =>
+        this.lines[n] ??
+        html(
+          "li",
+          {},
+          html("button", { tabindex: -1, onclick: () => this.seek(this.run.story[n][0]) }),
+        ),
+    );
     arrange(this.story.lastChild, this.lines);
-    if (this.parting !== null) this.lines[lastUpTo(story, this.parting - 1) + 1]?.classList.add("parts");
+    if (this.parting !== null)
+      this.lines[lastUpTo(story, this.parting - 1) + 1]?.classList.add("parts");
     this.predict = undefined; // makes `drawStory` write the lines
   }
 
@@ -360,17 +486,29 @@ class RunView {
     const placed = groupBy(tasks, (task) => (task.status === "waiting" ? null : task.node));
     this.nodes = run.nodes.map(([name, track]) => {
       const state = stateOf(track);
-      return state && { name, ...state, memory: memoryAt(state.memory, now), tasks: placed.get(name) ?? [] };
+      return (
+        state && {
+          name,
+          ...state,
+          memory: memoryAt(state.memory, now),
+          tasks: placed.get(name) ?? [],
+        }
+      );
     });
     [...this.cards.values()].forEach((card, n) =>
-      this.dense ? this.drawTile(card, this.nodes[n]) : this.drawCard(card, this.nodes[n], this.limit));
+      this.dense
+        ? this.drawTile(card, this.nodes[n])
+        : this.drawCard(card, this.nodes[n], this.limit),
+    );
     this.drawSides();
     this.inspect(this.inspected);
     this.drawQueue(placed.get(null) ?? []);
     const byService = groupBy(tasks, (task) => task.service);
-    updateChildren(this.services,
+    updateChildren(
+      this.services,
       run.services.map(([name, track]) => this.service(name, stateOf(track), byService.get(name))),
-      run.traffic && requestsSoFar(run.traffic, now));
+      run.traffic && requestsSoFar(run.traffic, now),
+    );
     this.calls?.show(now, (name) => {
       const service = stateOf(run.services.find(([known]) => known === name)?.[1] ?? []);
       const count = byService.get(name)?.filter((task) => task.status === "running").length ?? 0;
@@ -386,8 +524,10 @@ class RunView {
     const previous = this.followed?.id;
     this.followed = id && this.tasks.flat().find(([, task]) => task?.id === id)[1];
     this.show(...this.shown);
-    const chip = [...this.stage.querySelectorAll("button.task")].find(({ dataset }) => dataset.key === previous);
-    (id ? this.taskPanel.element : chip ?? this.sides.querySelector(".node"))?.focus();
+    const chip = [...this.stage.querySelectorAll("button.task")].find(
+      ({ dataset }) => dataset.key === previous,
+    );
+    (id ? this.taskPanel.element : (chip ?? this.sides.querySelector(".node")))?.focus();
   }
 
   /** Draw the managers' election timers (data from play/election_timers.py), and hide all others. */
@@ -398,30 +538,48 @@ class RunView {
       if (element.toggleAttribute("hidden", !timer)) continue;
       const { role, remaining, period } = timer;
       element.className = `timer of-${role}`;
-      updateChildren(element,
+      updateChildren(
+        element,
         html("span", "", role === "leader" ? "sends heartbeats" : "election timeout"),
         html("span", "", seconds(1000 * remaining)),
-        html("div", "meter", html("div", { style: { width: `${clamp((100 * remaining) / period, 0, 100)}%` } })));
+        html(
+          "div",
+          "meter",
+          html("div", { style: { width: `${clamp((100 * remaining) / period, 0, 100)}%` } }),
+        ),
+      );
     }
   }
 
   /** Group the cards by their side of a network partition. */
   drawSides() {
     const cards = [...this.cards.values()];
-    const sides = [...groupBy(cards.keys(), (n) => this.nodes[n]?.side ?? null)].filter(([side]) => side !== null);
+    const sides = [...groupBy(cards.keys(), (n) => this.nodes[n]?.side ?? null)].filter(
+      ([side]) => side !== null,
+    );
     const isSplit = sides.length > 1;
     const focused = document.activeElement;
     const sections = sides.map(([, numbers], position) => {
-      const section = this.sides.children[position] ??
+      const section =
+        this.sides.children[position] ??
         html("div", "side", html("p"), html("ul", { class: "nodes" }));
       const [caption, list] = section.children;
-      const managers = numbers.filter((n) => this.nodes[n].role || this.nodes[n].kind === "manager").length;
+      const managers = numbers.filter(
+        (n) => this.nodes[n].role || this.nodes[n].kind === "manager",
+      ).length;
       const name = `Partition ${position + 1}`;
       caption.hidden = !isSplit;
-      updateChildren(caption, html("b", {}, name), ` · ${plural(numbers.length, "node")}, ${plural(managers, "manager")}`);
+      updateChildren(
+        caption,
+        html("b", {}, name),
+        ` · ${plural(numbers.length, "node")}, ${plural(managers, "manager")}`,
+      );
       section.style.setProperty("--count", numbers.length);
       list.setAttribute("aria-label", `${this.label}nodes${isSplit ? ` of ${name}` : ""}`);
-      arrange(list, numbers.map((n) => cards[n]));
+      arrange(
+        list,
+        numbers.map((n) => cards[n]),
+      );
       return section;
     });
     arrange(this.sides, sections);
@@ -434,25 +592,36 @@ class RunView {
   inspect(name) {
     this.inspected = name;
     const node = this.nodes.find((known) => known?.name === name);
-    this.drawCard(this.inspector, this.dense || node?.tasks.length > this.limit ? node : null, MAX_CHIPS);
+    this.drawCard(
+      this.inspector,
+      this.dense || node?.tasks.length > this.limit ? node : null,
+      MAX_CHIPS,
+    );
   }
 
   drawCard(card, node, limit) {
     const details = this.details.nodes.get(node?.name);
-    if (!markNode(card, node) || !this.isOutdated(card, [node, limit, this.followed?.id, details])) return;
+    if (!markNode(card, node) || !this.isOutdated(card, [node, limit, this.followed?.id, details]))
+      return;
     const { name, outage, role, status, availability } = node;
     const mistaken = status && Boolean(outage) === (status === "ready");
-    updateChildren(card.firstChild,
-      html("div", "name", html("h3", {}, name),
+    updateChildren(
+      card.firstChild,
+      html(
+        "div",
+        "name",
+        html("h3", {}, name),
         this.zones.has(name) && html("span", "muted zone", `zone ${this.zones.get(name)}`),
-        role ? roleBadge(node) : html("span", "muted", node.kind)),
+        role ? roleBadge(node) : html("span", "muted", node.kind),
+      ),
       details && html("p", { class: "details muted", title: details }, details),
       faultsOf(node).map((fault) => html("p", fault === node.links ? "links" : "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       node.memory && html("p", node.memory.isTight ? "alarm" : "muted", node.memory.text),
       availability && availability !== "active" && html("b", "badge undecided", availability),
       this.chips(node.tasks, limit),
-      storedData(node.data));
+      storedData(node.data),
+    );
   }
 
   /** Draw a node small, with a symbol for each task. Only texts change, which keeps seeking fast. */
@@ -460,12 +629,19 @@ class RunView {
     if (!markNode(tile, node)) return;
     const groups = [...groupBy(node.tasks.map(taskSymbol).sort().reverse(), String)];
     const symbols = groups.map(([symbol, { length }]) =>
-      node.tasks.length > MAX_SYMBOLS ? `${symbol}${length} ` : symbol.repeat(length));
-    const unusual = [...faultsOf(node), node.status, node.availability]
-      .filter((word) => word && word !== "ready" && word !== "active");
-    const texts = [node.name + (node.role === "leader" ? " ★" : ""), symbols.join(""), unusual.join(", ")];
+      node.tasks.length > MAX_SYMBOLS ? `${symbol}${length} ` : symbol.repeat(length),
+    );
+    const unusual = [...faultsOf(node), node.status, node.availability].filter(
+      (word) => word && word !== "ready" && word !== "active",
+    );
+    const texts = [
+      node.name + (node.role === "leader" ? " ★" : ""),
+      symbols.join(""),
+      unusual.join(", "),
+    ];
     const body = tile.firstChild;
-    if (body.firstChild?.nodeName !== "B") setChildren(body, html("b", {}, " "), html("p", "symbols", " "), html("p", "alarm", " "));
+    if (body.firstChild?.nodeName !== "B")
+      setChildren(body, html("b", {}, " "), html("p", "symbols", " "), html("p", "alarm", " "));
     this.drawn.delete(tile);
     texts.forEach((text, n) => {
       const content = body.children[n].firstChild;
@@ -476,35 +652,55 @@ class RunView {
   chips(tasks, limit) {
     // If not all fit, those that need attention come first.
     const more = tasks.length - limit;
-    if (more > 0) tasks = [...tasks].sort((a, b) => (a.status === "running") - (b.status === "running"));
+    if (more > 0)
+      tasks = [...tasks].sort((a, b) => (a.status === "running") - (b.status === "running"));
     const chips = tasks.slice(0, limit).map((task) => {
       const name = `${task.service}.${task.slot ?? task.node}`;
       const title = `${name} (${task.image}): ${STATUSES[task.status] ?? task.status}; ${task.detail}`;
-      const selection = { "data-key": task.id, "aria-expanded": task.id === this.followed?.id, onclick: () => this.follow(task.id) };
-      return html("button", { class: taskClass(task), style: this.hues.get(task.service), title, ...selection },
-        name, task.version && [" ", html("b", {}, task.version.name)]);
+      const selection = {
+        "data-key": task.id,
+        "aria-expanded": task.id === this.followed?.id,
+        onclick: () => this.follow(task.id),
+      };
+      return html(
+        "button",
+        { class: taskClass(task), style: this.hues.get(task.service), title, ...selection },
+        name,
+        task.version && [" ", html("b", {}, task.version.name)],
+      );
     });
     return html("div", "tasks", chips, more > 0 && `and ${more} more`);
   }
 
   drawQueue(tasks) {
     this.queue.hidden = !tasks.length;
-    updateChildren(this.queue, html("h3", {}, "Waiting"),
+    updateChildren(
+      this.queue,
+      html("h3", {}, "Waiting"),
       [...groupBy(tasks, (task) => task.detail)].map(([reason, group]) =>
-        html("div", {}, this.chips(group, MAX_WAITING), html("p", {}, reason))));
+        html("div", {}, this.chips(group, MAX_WAITING), html("p", {}, reason)),
+      ),
+    );
   }
 
   service(name, service, tasks = []) {
     if (!service) return null;
     const running = tasks.filter((task) => task.status === "running");
     const versions = [...groupBy(running, (task) => task.version?.name)]
-      .filter(([version]) => version).sort().map(([version, group]) => `${group.length} on ${version}`);
+      .filter(([version]) => version)
+      .sort()
+      .map(([version, group]) => `${group.length} on ${version}`);
     const update = service.update.replace("_", " ").replace(/^(paused|completed)/, "update $1");
-    return html("li", {}, html("span", { class: "task", style: this.hues.get(name) }, name),
+    return html(
+      "li",
+      {},
+      html("span", { class: "task", style: this.hues.get(name) }, name),
       ` ${runningOf(running.length, service)} `,
       versions.length > 0 && `(${versions.join(", ")}) `,
-      this.details.services.get(name) && html("span", "details muted", `${this.details.services.get(name)} `),
-      update && html("b", "badge undecided", update));
+      this.details.services.get(name) &&
+        html("span", "details muted", `${this.details.services.get(name)} `),
+      update && html("b", "badge undecided", update),
+    );
   }
 
   drawStory(now, predict, summary) {
@@ -514,7 +710,12 @@ class RunView {
       story.forEach((line, n) => {
         const [t, , alarm] = line;
         if (!this.isOutdated(this.lines[n], [t, words(line), alarm])) return;
-        updateChildren(this.lines[n].firstChild, html("span", "muted", seconds(t)), " ", html("span", alarm ? "alarm" : "", words(line)));
+        updateChildren(
+          this.lines[n].firstChild,
+          html("span", "muted", seconds(t)),
+          " ",
+          html("span", alarm ? "alarm" : "", words(line)),
+        );
       });
       this.predict = predict;
     }
@@ -524,9 +725,16 @@ class RunView {
     const told = newest.filter(([, , alarm], n) => alarm || n < MAX_NEWS).slice(0, MAX_NEWS + 1);
     const more = newest.length > told.length && `; and ${newest.length - told.length} more`;
     const age = now - since >= 100 && html("small", "muted", ` (at ${seconds(since)})`);
-    updateChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
-      html("p", "sentence", told.map(words).join("; "), more, age),
-      html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
+    updateChildren(
+      this.moment,
+      html("b", "clock", seconds(now)),
+      html(
+        "div",
+        {},
+        html("p", "sentence", told.map(words).join("; "), more, age),
+        html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary),
+      ),
+    );
     this.lines.forEach((line, n) => line.toggleAttribute("hidden", predict && n > last));
     if (this.current === this.lines[last]) return; // the user may have scrolled elsewhere
     this.current?.removeAttribute("aria-current");
@@ -541,39 +749,80 @@ class RunView {
     until = Math.min(until, run.end);
     const past = (track) => track.slice(0, lastUpTo(track, until) + 1);
     const lane = (name, kind, content, scale) =>
-      html("div", `lane ${kind}`, html("span", "label", this.label + name, scale && html("small", {}, scale)), content);
+      html(
+        "div",
+        `lane ${kind}`,
+        html("span", "label", this.label + name, scale && html("small", {}, scale)),
+        content,
+      );
     const x = (t) => ((1000 * t) / end).toFixed(2);
     const chart = (title, top, paths) =>
-      svg("svg", { viewBox: `0 ${-1.05 * top} 1000 ${1.05 * top}`, preserveAspectRatio: "none", role: "img" },
-        svg("title", {}, title), Object.entries(paths).map(([name, d]) => svg("path", { class: name, d })));
-    const area = (track) => `M0 0${past(track).map(([t, n]) => `H${x(t)}V${-n}`).join("")}H${x(until)}V0`;
+      svg(
+        "svg",
+        {
+          viewBox: `0 ${-1.05 * top} 1000 ${1.05 * top}`,
+          preserveAspectRatio: "none",
+          role: "img",
+        },
+        svg("title", {}, title),
+        Object.entries(paths).map(([name, d]) => svg("path", { class: name, d })),
+      );
+    const area = (track) =>
+      `M0 0${past(track)
+        .map(([t, n]) => `H${x(t)}V${-n}`)
+        .join("")}H${x(until)}V0`;
     const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1);
-    const marks = past(run.story).map(([t]) => `M${x(t)} 0v-.6`).join("");
+    const marks = past(run.story)
+      .map(([t]) => `M${x(t)} 0v-.6`)
+      .join("");
     const lanes = [!this.label && lane("story", "", chart("lines of the story", 1, { marks }))];
     const faults = faultRows(past(run.faults), until, end, letters, this.label ? 1 : FAULT_ROWS);
     lanes.push(faults.map((row, n) => lane(n ? "" : "faults", "faults", row)));
     for (const [name, track] of run.nodes) {
       const states = past(track).map(([t, state]) => [t, run.states[state]]);
-      if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end, letters)));
+      if (states.some(([, state]) => state.role))
+        lanes.push(lane(name, "", roleBars(states, until, end, letters)));
     }
-    const deviations = (series) => past(series).filter(([, healthy, desired]) => healthy !== desired).length;
+    const deviations = (series) =>
+      past(series).filter(([, healthy, desired]) => healthy !== desired).length;
     const services = run.healthy.filter(([, series]) => past(series).length);
-    const mostAffected = [...services].sort(([, a], [, b]) => deviations(b) - deviations(a)).slice(0, SERVICE_LANES);
+    const mostAffected = [...services]
+      .sort(([, a], [, b]) => deviations(b) - deviations(a))
+      .slice(0, SERVICE_LANES);
     for (const [name, series] of services.filter((service) => mostAffected.includes(service))) {
-      const combine = (choose) => series.map(([t, healthy, desired]) => [t, choose(healthy, desired)]);
+      const combine = (choose) =>
+        series.map(([t, healthy, desired]) => [t, choose(healthy, desired)]);
       const [lower, upper] = [combine(Math.min), combine(Math.max)];
       // A path of two areas is filled only between them.
-      const paths = { missing: area(upper) + area(series), surplus: area(series) + area(lower), healthy: area(lower) };
+      const paths = {
+        missing: area(upper) + area(series),
+        surplus: area(series) + area(lower),
+        healthy: area(lower),
+      };
       const top = peak(past(upper));
       const isTall = services.length <= SERVICE_LANES / 2;
       const content = chart(`healthy containers of ${name}, from 0 to ${top}`, top, paths);
       lanes.push(lane(name, isTall ? "service tall" : "service", content, isTall && `0 to ${top}`));
     }
     if (run.traffic) {
-      const counts = [...groupBy(past(run.traffic.failures), ([t]) => t)].map(([t, group]) => [t, failed(group)]);
-      const failures = counts.map(([t, n]) => `M${x(t)} 0V${-n}H${x(t - run.traffic.interval)}V0`).join("");
-      const scale = counts.length > 0 && `0 to ${+((1000 * peak(counts)) / run.traffic.interval).toPrecision(3)}/s`;
-      lanes.push(lane("failed requests", "tall", chart("failed requests", peak(counts), { failures }), scale));
+      const counts = [...groupBy(past(run.traffic.failures), ([t]) => t)].map(([t, group]) => [
+        t,
+        failed(group),
+      ]);
+      const failures = counts
+        .map(([t, n]) => `M${x(t)} 0V${-n}H${x(t - run.traffic.interval)}V0`)
+        .join("");
+      const scale =
+        counts.length > 0 &&
+        `0 to ${+((1000 * peak(counts)) / run.traffic.interval).toPrecision(3)}/s`;
+      lanes.push(
+        lane(
+          "failed requests",
+          "tall",
+          chart("failed requests", peak(counts), { failures }),
+          scale,
+        ),
+      );
     }
     return lanes;
   }
@@ -587,24 +836,36 @@ function imageVersions(tasks) {
     const images = [...groupBy(group, ([, , image]) => image)];
     const tags = images.map(([image]) => image.split("@")[0].match(/:[^:/]+$/)?.[0] ?? ":latest");
     const distinct = new Set(tags).size === tags.length;
-    const names = images.map(([image], n) => [image, { name: distinct ? tags[n] : image.replace(/@sha256:(.{12}).*/, "@$1"), newer: n % 2 === 1 }]);
+    const names = images.map(([image], n) => [
+      image,
+      { name: distinct ? tags[n] : image.replace(/@sha256:(.{12}).*/, "@$1"), newer: n % 2 === 1 },
+    ]);
     if (images.length > 1) versions.set(service, new Map(names));
   }
   return versions;
 }
 
 function situation(nodes, tasks) {
-  if (!nodes.some(isMember) && !tasks.length) return `${plural(nodes.length, "machine")}, not in a swarm.`;
+  if (!nodes.some(isMember) && !tasks.length)
+    return `${plural(nodes.length, "machine")}, not in a swarm.`;
   const leaders = nodes.filter((node) => node.role === "leader").sort((a, b) => b.term - a.term);
   const managers = nodes.filter((node) => node.role || (node.kind === "manager" && isMember(node)));
   const claims = leaders.map(({ name, term, outage, side }, rank) => {
     const reachable = managers.filter((other) => !other.outage && other.side === side);
-    const obstacle = outage ? `is ${outage}` : 2 * reachable.length <= managers.length && "can't reach a quorum";
+    const obstacle = outage
+      ? `is ${outage}`
+      : 2 * reachable.length <= managers.length && "can't reach a quorum";
     return `${name} ${rank ? "still claims to lead" : "leads"} term ${term}${obstacle ? `, but ${obstacle}` : ""}`;
   });
   const counts = groupBy(tasks, (task) => task.status);
-  const words = { starting: "starting", waiting: "waiting", stopping: "to be stopped", gone: "believed to run but gone" };
-  const others = Object.keys(words).filter((status) => counts.has(status))
+  const words = {
+    starting: "starting",
+    waiting: "waiting",
+    stopping: "to be stopped",
+    gone: "believed to run but gone",
+  };
+  const others = Object.keys(words)
+    .filter((status) => counts.has(status))
     .map((status) => `, ${counts.get(status).length} ${words[status]}`);
   const running = plural(counts.get("running")?.length ?? 0, "task");
   return `${claims.join("; ") || "No leader"}. ${running} running${others.join("")}.`;
@@ -616,10 +877,17 @@ function requestsSoFar({ flows, failures }, now) {
   const byFlow = groupBy(failures.slice(0, lastUpTo(failures, now) + 1), ([, , , flow]) => flow);
   return flows.map(([name, rate]) => {
     const past = byFlow.get(name) ?? [];
-    const errors = [...groupBy(past, ([, error]) => error)].map(([why, group]) => `${failed(group)} × ${why}`);
-    return html("li", {}, html("b", {}, name), `: ${rate}; `,
+    const errors = [...groupBy(past, ([, error]) => error)].map(
+      ([why, group]) => `${failed(group)} × ${why}`,
+    );
+    return html(
+      "li",
+      {},
+      html("b", {}, name),
+      `: ${rate}; `,
       html("span", past.length ? "alarm" : "", `${failed(past)} failed so far`),
-      past.length > 0 && ` (${errors.join(", ")})`);
+      past.length > 0 && ` (${errors.join(", ")})`,
+    );
   });
 }
 
@@ -632,18 +900,41 @@ class CallGraph {
     const letters = clamp(Math.max(...boxes.map(({ name }) => name.length)), 11, BOX_LETTERS);
     this.boxWidth = 22 + 7.4 * letters;
     const below = edges.some((edge) => this.leadsBack(edge)) ? 24 : 0;
-    const [width, height] = [this.left(columns) + this.boxWidth + 8, (2 * rows + 1) * ROW_HEIGHT + below];
+    const [width, height] = [
+      this.left(columns) + this.boxWidth + 8,
+      (2 * rows + 1) * ROW_HEIGHT + below,
+    ];
     this.arrows = edges.map((edge) => this.arrow(edge));
     this.shapes = boxes.map((box) => this.shape(box, hues));
     this.causes = html("ul", "causes");
     const used = new Set(edges.flatMap(({ kind, inferred }) => [kind, inferred && "inferred"]));
-    const legend = Object.entries(EDGES).filter(([kind]) => used.has(kind)).map(([kind, words]) =>
-      html("li", {}, svg("svg", { class: `edge ${kind}`, width: 26, height: 8 }, svg("path", { d: "M1 4h24" })), ` ${words}`));
+    const legend = Object.entries(EDGES)
+      .filter(([kind]) => used.has(kind))
+      .map(([kind, words]) =>
+        html(
+          "li",
+          {},
+          svg(
+            "svg",
+            { class: `edge ${kind}`, width: 26, height: 8 },
+            svg("path", { d: "M1 4h24" }),
+          ),
+          ` ${words}`,
+        ),
+      );
     const viewBox = `-4 ${-(rows + 0.5) * ROW_HEIGHT} ${width} ${height}`;
     const description = `${label}${edges.map((edge) => this.words(edge)).join("; ")}`;
-    this.element = html("div", "calls",
-      svg("svg", { viewBox, style: { "max-width": `${width}px` }, role: "img", "aria-label": description }, this.arrows, this.shapes),
-      html("div", {}, this.causes, legend.length > 1 && html("ul", "legend", legend)));
+    this.element = html(
+      "div",
+      "calls",
+      svg(
+        "svg",
+        { viewBox, style: { "max-width": `${width}px` }, role: "img", "aria-label": description },
+        this.arrows,
+        this.shapes,
+      ),
+      html("div", {}, this.causes, legend.length > 1 && html("ul", "legend", legend)),
+    );
   }
 
   left(column) {
@@ -661,55 +952,109 @@ class CallGraph {
 
   /** Return an edge's path, and the places of its head and of its mark. */
   route(edge) {
-    const stops = [this.boxes[edge.caller].place, ...edge.passes, this.boxes[edge.callee].place]
-      .map(([column, row]) => [this.left(column), row * ROW_HEIGHT]);
+    const stops = [
+      this.boxes[edge.caller].place,
+      ...edge.passes,
+      this.boxes[edge.callee].place,
+    ].map(([column, row]) => [this.left(column), row * ROW_HEIGHT]);
     const [[x0, y0], [x1, y1]] = [stops[0], stops.at(-1)];
     const [width, bend] = [this.boxWidth, COLUMN_GAP / 2];
     if (this.leadsBack(edge)) {
-      const [from, to, low] = [x0 + 0.65 * width, x1 + 0.35 * width, Math.max(y0, y1) + BOX_HEIGHT / 2 + 28];
+      const [from, to, low] = [
+        x0 + 0.65 * width,
+        x1 + 0.35 * width,
+        Math.max(y0, y1) + BOX_HEIGHT / 2 + 28,
+      ];
       const d = `M${from} ${y0 + BOX_HEIGHT / 2}C${from} ${low} ${to} ${low} ${to} ${y1 + BOX_HEIGHT / 2 + 7}`;
-      return { d, head: `translate(${to} ${y1 + BOX_HEIGHT / 2}) rotate(-90)`, mark: `translate(${(from + to) / 2} ${low - 6})` };
+      return {
+        d,
+        head: `translate(${to} ${y1 + BOX_HEIGHT / 2}) rotate(-90)`,
+        mark: `translate(${(from + to) / 2} ${low - 6})`,
+      };
     }
-    const curves = stops.slice(1).map(([x, y], n) => `H${x - COLUMN_GAP}C${x - bend} ${stops[n][1]} ${x - bend} ${y} ${x - 7} ${y}`);
+    const curves = stops
+      .slice(1)
+      .map(
+        ([x, y], n) =>
+          `H${x - COLUMN_GAP}C${x - bend} ${stops[n][1]} ${x - bend} ${y} ${x - 7} ${y}`,
+      );
     const mark = `translate(${x1 - bend - 1} ${(stops.at(-2)[1] + y1) / 2})`;
     return { d: `M${x0 + width} ${y0}${curves.join("")}`, head: `translate(${x1} ${y1})`, mark };
   }
 
   arrow(edge) {
     const { d, head, mark } = this.route(edge);
-    return svg("g", `edge ${edge.kind}${edge.inferred ? " inferred" : ""}`,
-      svg("title", {}, this.words(edge)), svg("path", { d }),
+    return svg(
+      "g",
+      `edge ${edge.kind}${edge.inferred ? " inferred" : ""}`,
+      svg("title", {}, this.words(edge)),
+      svg("path", { d }),
       svg("path", { class: "head", transform: head, d: "M-1 0l-8 -4.5v9z" }),
-      svg("g", { class: "mark", transform: mark }, svg("circle", { r: 9 }), svg("path", { d: "M-3.5 -3.5l7 7m0 -7l-7 7" })));
+      svg(
+        "g",
+        { class: "mark", transform: mark },
+        svg("circle", { r: 9 }),
+        svg("path", { d: "M-3.5 -3.5l7 7m0 -7l-7 7" }),
+      ),
+    );
   }
 
   shape({ name, is_flow: isFlow, place: [column, row] }, hues) {
     const transform = `translate(${this.left(column)} ${row * ROW_HEIGHT})`;
     const x = this.boxWidth / 2;
-    return svg("g", { class: isFlow ? "box flow" : "box", transform, style: (!isFlow && hues.get(name)) || {} },
+    return svg(
+      "g",
+      { class: isFlow ? "box flow" : "box", transform, style: (!isFlow && hues.get(name)) || {} },
       svg("title", {}, name),
-      svg("rect", { y: -BOX_HEIGHT / 2, width: this.boxWidth, height: BOX_HEIGHT, rx: isFlow ? BOX_HEIGHT / 2 : 8 }),
-      svg("text", { x, y: -2 }, name.length > BOX_LETTERS ? `${name.slice(0, BOX_LETTERS - 1)}…` : name),
-      svg("text", { class: "count", x, y: 12 }));
+      svg("rect", {
+        y: -BOX_HEIGHT / 2,
+        width: this.boxWidth,
+        height: BOX_HEIGHT,
+        rx: isFlow ? BOX_HEIGHT / 2 : 8,
+      }),
+      svg(
+        "text",
+        { x, y: -2 },
+        name.length > BOX_LETTERS ? `${name.slice(0, BOX_LETTERS - 1)}…` : name,
+      ),
+      svg("text", { class: "count", x, y: 12 }),
+    );
   }
 
   /** `running` returns the number of a service's running tasks, and that number in words. */
   show(now, running) {
     const broken = this.breaks.map((track) => track[lastUpTo(track, now)]?.[1]).filter(Boolean);
-    this.arrows.forEach((arrow, n) => arrow.classList.toggle("broken", broken.some(([edge]) => edge === n)));
+    this.arrows.forEach((arrow, n) =>
+      arrow.classList.toggle(
+        "broken",
+        broken.some(([edge]) => edge === n),
+      ),
+    );
     this.boxes.forEach(({ name, is_flow: isFlow }, n) => {
       const fails = broken.some(([, flow]) => flow === name);
-      const [count, words] = isFlow ? [fails ? 0 : 1, fails ? "requests fail" : "clients"] : running(name);
+      const [count, words] = isFlow
+        ? [fails ? 0 : 1, fails ? "requests fail" : "clients"]
+        : running(name);
       this.shapes[n].classList.toggle("down", count === 0);
       this.shapes[n].lastChild.textContent = words;
     });
-    setChildren(this.causes, [...groupBy(broken, ([edge, , cause]) => `${edge} ${cause}`).values()].map((group) => {
-      const [[edge, , cause]] = group;
-      const flows = [...new Set(group.map(([, flow]) => flow))].join(", ");
-      const [caller, callee] = [this.edges[edge].caller, this.edges[edge].callee].map((n) => this.boxes[n]);
-      return html("li", {}, html("b", "alarm", `✕ ${caller.name} → ${callee.name}`),
-        !caller.is_flow && html("span", "muted", ` for ${flows}`), html("p", {}, cause));
-    }));
+    setChildren(
+      this.causes,
+      [...groupBy(broken, ([edge, , cause]) => `${edge} ${cause}`).values()].map((group) => {
+        const [[edge, , cause]] = group;
+        const flows = [...new Set(group.map(([, flow]) => flow))].join(", ");
+        const [caller, callee] = [this.edges[edge].caller, this.edges[edge].callee].map(
+          (n) => this.boxes[n],
+        );
+        return html(
+          "li",
+          {},
+          html("b", "alarm", `✕ ${caller.name} → ${callee.name}`),
+          !caller.is_flow && html("span", "muted", ` for ${flows}`),
+          html("p", {}, cause),
+        );
+      }),
+    );
   }
 }
 
@@ -723,15 +1068,21 @@ function faultRows(faults, until, end, letters, maxRows) {
     const [left, right] = [start / end, (isOver ? stop : until) / end];
     const text = group.length > 1 ? `${first} (and ${group.length - 1} more)` : first;
     const width = Math.min((text.length + 2) / letters, 1 - left);
-    if (rows.length < maxRows && !rows.some((row) => row.end <= left)) rows.push({ end: 0, bars: [] });
+    if (rows.length < maxRows && !rows.some((row) => row.end <= left))
+      rows.push({ end: 0, bars: [] });
     const free = rows.find((row) => row.end <= left);
     const row = free ?? rows.reduce((a, b) => (b.end < a.end ? b : a));
     row.end = Math.max(row.end, right, free ? left + width : 0);
-    const period = stop === start ? `at ${seconds(start)}` : `from ${seconds(start)}${isOver ? ` to ${seconds(stop)}` : ""}`;
+    const period =
+      stop === start
+        ? `at ${seconds(start)}`
+        : `from ${seconds(start)}${isOver ? ` to ${seconds(stop)}` : ""}`;
     const title = `${group.map((fault) => fault[2]).join("; ")} (${period})`;
     const place = (offset, share) => ({ left: `${100 * offset}%`, width: `${100 * share}%` });
-    row.bars.push(html("span", { class: "span", role: "img", title, style: place(left, right - left) }),
-      free && html("span", { class: "caption", title, style: place(left, width) }, text));
+    row.bars.push(
+      html("span", { class: "span", role: "img", title, style: place(left, right - left) }),
+      free && html("span", { class: "caption", title, style: place(left, width) }, text),
+    );
   }
   return rows.map((row) => row.bars);
 }
@@ -739,13 +1090,18 @@ function faultRows(faults, until, end, letters, maxRows) {
 function roleBars(states, until, end, letters) {
   const spans = states
     .map(([t, { outage, role, term }]) =>
-      outage ? [t, "down", ["frozen", "booting"].includes(outage) ? outage : "off"] : [t, role, role && `${role}, term ${term}`])
+      outage
+        ? [t, "down", ["frozen", "booting"].includes(outage) ? outage : "off"]
+        : [t, role, role && `${role}, term ${term}`],
+    )
     .filter(([, , text], number, all) => text !== all[number - 1]?.[2]);
   return spans.map(([t, role, text], number) => {
     const share = ((spans[number + 1]?.[0] ?? until) - t) / end;
     const style = { left: `${(100 * t) / end}%`, width: `${100 * share}%` };
     const title = `${text} from ${seconds(t)}`;
-    const label = [text, text.split(", ").at(-1)].find(({ length }) => share > (length + 1) / letters);
+    const label = [text, text.split(", ").at(-1)].find(
+      ({ length }) => share > (length + 1) / letters,
+    );
     return role && html("span", { class: `role ${role}`, style, title }, label);
   });
 }
@@ -754,7 +1110,8 @@ function axisLabels(end) {
   const power = 10 ** Math.floor(Math.log10(end / 10));
   const step = Math.max(1, [1, 2, 5, 10].find((factor) => end / (factor * power) <= 12) * power);
   return Array.from({ length: Math.floor(end / step) + 1 }, (_, n) =>
-    html("span", { style: { left: `${(100 * n * step) / end}%` } }, `${(n * step) / 1000} s`));
+    html("span", { style: { left: `${(100 * n * step) / end}%` } }, `${(n * step) / 1000} s`),
+  );
 }
 
 /** The lanes of one or two `RunView`s and a slider, on a shared time axis. */
@@ -764,12 +1121,16 @@ class Timeline {
     Object.assign(this, { views, parting, isDragged: false });
     const chosen = () => Math.min(this.slider.value * 1000, this.reach);
     this.slider = html("input", {
-      type: "range", min: 0, step: "any", "aria-label": "time in seconds",
+      type: "range",
+      min: 0,
+      step: "any",
+      "aria-label": "time in seconds",
       oninput: () => preview(chosen()),
       onchange: () => seek(chosen()),
       onpointerdown: () => (this.isDragged = true),
     });
-    for (const type of ["pointerup", "pointercancel"]) addEventListener(type, () => (this.isDragged = false));
+    for (const type of ["pointerup", "pointercancel"])
+      addEventListener(type, () => (this.isDragged = false));
     this.lanes = html("div", {
       onclick: ({ clientX }) => {
         const { left, width } = this.lanes.getBoundingClientRect();
@@ -779,8 +1140,12 @@ class Timeline {
     this.cursor = html("div", "cursor");
     this.mark = parting !== null && html("div", "parting");
     this.axis = html("div", "axis");
-    this.element = html("div", "timeline",
-      html("div", "lanes", this.lanes, this.mark, this.cursor), html("div", "slider", this.slider, this.axis));
+    this.element = html(
+      "div",
+      "timeline",
+      html("div", "lanes", this.lanes, this.mark, this.cursor),
+      html("div", "slider", this.slider, this.axis),
+    );
     // The width of the lanes decides which labels fit.
     addEventListener("resize", () => this.end && this.draw(this.end, this.until));
   }
@@ -792,7 +1157,10 @@ class Timeline {
     Object.assign(this, { end: Math.max(end, 1), until });
     const zoom = Math.max(parseFloat(getComputedStyle(document.documentElement).fontSize) / 16, 1);
     const letters = Math.max(this.lanes.clientWidth / (LETTER_WIDTH * zoom), 1);
-    updateChildren(this.lanes, this.views.map((view) => view.lanes(until, this.end, letters)));
+    updateChildren(
+      this.lanes,
+      this.views.map((view) => view.lanes(until, this.end, letters)),
+    );
     updateChildren(this.axis, axisLabels(this.end));
     this.slider.max = this.end / 1000;
     if (this.mark) this.mark.style.left = `${(100 * this.parting) / this.end}%`;
@@ -810,11 +1178,20 @@ class WhatIf {
     this.command = command;
     // Other names would need quoting for the shell.
     this.names = run.nodes.map(([name]) => name).filter((name) => /^[\w.-]+$/.test(name));
-    this.node = html("select", { "aria-label": "node to crash", onchange: () => this.show(this.now) },
-      this.names.map((name) => html("option", {}, name)));
+    this.node = html(
+      "select",
+      { "aria-label": "node to crash", onchange: () => this.show(this.now) },
+      this.names.map((name) => html("option", {}, name)),
+    );
     this.text = html("code");
     this.button = html("button", { onclick: () => this.copy() });
-    this.element = html("div", "what-if", html("span", {}, "Crash ", this.node, " now:"), this.text, this.button);
+    this.element = html(
+      "div",
+      "what-if",
+      html("span", {}, "Crash ", this.node, " now:"),
+      this.text,
+      this.button,
+    );
   }
 
   select(name) {
@@ -824,7 +1201,10 @@ class WhatIf {
 
   show(now) {
     this.now = now;
-    updateChildren(this.text, `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`);
+    updateChildren(
+      this.text,
+      `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`,
+    );
     updateChildren(this.button, "Copy");
   }
 
@@ -848,7 +1228,12 @@ class SwarmPage {
     const events = runs.flatMap((run) => run.story).sort((a, b) => a[0] - b[0]);
     this.whatIf = command && new WhatIf(command, runs[0]);
     this.views = runs.map((run, n) => {
-      const view = new RunView({ seek, select: (name) => this.whatIf?.select(name), label: pair ? `${"AB"[n]} ` : "", parting });
+      const view = new RunView({
+        seek,
+        select: (name) => this.whatIf?.select(name),
+        label: pair ? `${"AB"[n]} ` : "",
+        parting,
+      });
       view.update(run);
       return view;
     });
@@ -865,12 +1250,33 @@ class SwarmPage {
       parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
     ]);
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
-    const legend = runs.some((run) => run.healthy.length) && html("p", "lane-legend muted", "Containers:",
-      ["healthy", "missing", "surplus"].map((kind) => html("span", kind, kind)));
+    const legend =
+      runs.some((run) => run.healthy.length) &&
+      html(
+        "p",
+        "lane-legend muted",
+        "Containers:",
+        ["healthy", "missing", "surplus"].map((kind) => html("span", kind, kind)),
+      );
     document.body.append(
-      html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
-      html("footer", "playback", this.timeline.element,
-        html("div", "controls", [...this.buttons.values()], pair && parting === null && "The two traces are equal.", legend)));
+      html(
+        "main",
+        pair ? "pair" : "",
+        this.views.map((view) => view.element),
+      ),
+      html(
+        "footer",
+        "playback",
+        this.timeline.element,
+        html(
+          "div",
+          "controls",
+          [...this.buttons.values()],
+          pair && parting === null && "The two traces are equal.",
+          legend,
+        ),
+      ),
+    );
     this.play(false);
     followLinks((link) => {
       const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
@@ -901,12 +1307,15 @@ class SwarmPage {
     if (this.timer) this.seek(this.now);
     if (playing && this.now >= this.end) this.show(0);
     clearInterval(this.timer);
-    this.timer = playing && setInterval(() => {
-      this.show(this.now + Math.max(TICK_MS, this.end / PLAY_TICKS));
-      if (this.now >= this.end) this.play(false);
-    }, TICK_MS);
+    this.timer =
+      playing &&
+      setInterval(() => {
+        this.show(this.now + Math.max(TICK_MS, this.end / PLAY_TICKS));
+        if (this.now >= this.end) this.play(false);
+      }, TICK_MS);
     this.buttons.get(" ").setAttribute("aria-pressed", playing);
-    for (const { moment } of this.views) moment.setAttribute("aria-live", playing ? "off" : "polite");
+    for (const { moment } of this.views)
+      moment.setAttribute("aria-live", playing ? "off" : "polite");
   }
 }
 
@@ -917,7 +1326,8 @@ class ProtocolPage {
     Object.assign(this, { nodes, steps, first, unfolded: false, rows: new Map() });
     let states = initial;
     steps.forEach((step, position) => {
-      if (step.state) states = states.map((state, n) => (nodes[n] === step.node ? step.state : state));
+      if (step.state)
+        states = states.map((state, n) => (nodes[n] === step.node ? step.state : state));
       Object.assign(step, { number: first + position, states });
     });
     this.hasStates = initial.some(Boolean) || steps.some((step) => step.change);
@@ -939,18 +1349,44 @@ class ProtocolPage {
     this.arrows = svg("svg", { class: "arrows", "aria-hidden": true });
     this.heads = new Map(nodes.map((name) => [name, html("th", { scope: "col" }, name)]));
     const style = { "--column": `${Math.min(8, 28 / nodes.length)}vw` };
-    const table = html("table", { role: "grid", "aria-label": "steps", style },
-      html("thead", {}, html("tr", {}, html("th", {}, "seconds"), [...this.heads.values()], html("th", {}, "step"))),
-      this.body);
-    this.panel = html("div", { class: "steps", onscroll: () => this.extendRowsSoon() },
-      html("div", "sheet", table, this.arrows));
-    this.state = html("section", { class: "state", tabindex: 0, "aria-label": "state after the selected step" });
-    document.body.append(html("main", {}, this.panel, this.state),
-      html("footer", "controls", [...this.buttons.values()],
-        omitted > 0 && `${omitted} more steps don't fit on this page.`));
+    const table = html(
+      "table",
+      { role: "grid", "aria-label": "steps", style },
+      html(
+        "thead",
+        {},
+        html("tr", {}, html("th", {}, "seconds"), [...this.heads.values()], html("th", {}, "step")),
+      ),
+      this.body,
+    );
+    this.panel = html(
+      "div",
+      { class: "steps", onscroll: () => this.extendRowsSoon() },
+      html("div", "sheet", table, this.arrows),
+    );
+    this.state = html("section", {
+      class: "state",
+      tabindex: 0,
+      "aria-label": "state after the selected step",
+    });
+    document.body.append(
+      html("main", {}, this.panel, this.state),
+      html(
+        "footer",
+        "controls",
+        [...this.buttons.values()],
+        omitted > 0 && `${omitted} more steps don't fit on this page.`,
+      ),
+    );
     addEventListener("resize", () => this.drawArrows());
     followLinks((link) => {
-      const atTime = steps[Math.max(0, lastUpTo(steps, parseFloat(link.get("t")), (step) => step.t))];
+      const atTime =
+        steps[
+          Math.max(
+            0,
+            lastUpTo(steps, parseFloat(link.get("t")), (step) => step.t),
+          )
+        ];
       const linked = link.has("t") ? atTime : steps[parseInt([...link.keys()][0]) - first];
       this.show(linked ?? steps[opening - first]);
     });
@@ -982,7 +1418,8 @@ class ProtocolPage {
   }
 
   show(step) {
-    const takesFocus = document.activeElement === document.body || this.panel.contains(document.activeElement);
+    const takesFocus =
+      document.activeElement === document.body || this.panel.contains(document.activeElement);
     const previous = this.rows.get(this.current?.number);
     previous?.removeAttribute("aria-selected");
     previous?.removeAttribute("tabindex");
@@ -1011,7 +1448,10 @@ class ProtocolPage {
     this.rows.clear();
     for (const step of drawn) {
       this.rows.set(step.number, this.stepRow(step));
-      rows.push(this.foldRow(this.steps.slice(next, step.number - this.first)), this.rows.get(step.number));
+      rows.push(
+        this.foldRow(this.steps.slice(next, step.number - this.first)),
+        this.rows.get(step.number),
+      );
       next = step.number - this.first + 1;
     }
     setChildren(this.body, rows, this.foldRow(this.steps.slice(next)));
@@ -1020,7 +1460,9 @@ class ProtocolPage {
   /** Draw further steps if the first or last one that is drawn has come into view. */
   extendRows() {
     const { scrollTop, scrollHeight, clientHeight } = this.panel;
-    const edge = (scrollTop < 200 && this.edges[0]) || (scrollHeight - scrollTop - clientHeight < 200 && this.edges[1]);
+    const edge =
+      (scrollTop < 200 && this.edges[0]) ||
+      (scrollHeight - scrollTop - clientHeight < 200 && this.edges[1]);
     if (!edge) return;
     const offset = this.rows.get(edge.number).offsetTop - scrollTop;
     const hadFocus = this.panel.contains(document.activeElement);
@@ -1044,14 +1486,22 @@ class ProtocolPage {
 
   lifelines(step, dot) {
     return this.nodes.map((name, n) =>
-      html("td", `life ${this.hasStates ? step.states[n]?.role ?? "down" : ""}`, name === step.node && dot));
+      html(
+        "td",
+        `life ${this.hasStates ? (step.states[n]?.role ?? "down") : ""}`,
+        name === step.node && dot,
+      ),
+    );
   }
 
   stepRow(step) {
-    return html("tr", { class: step.fault ? "fault" : "", onclick: () => this.seek(step.number) },
+    return html(
+      "tr",
+      { class: step.fault ? "fault" : "", onclick: () => this.seek(step.number) },
       html("td", {}, step.t.toFixed(4)),
       this.lifelines(step, html("span", step.change ? "dot changes" : "dot")),
-      html("td", {}, stepWords(step), step.change && [" ", html("b", {}, `⇒ ${step.change}`)]));
+      html("td", {}, stepWords(step), step.change && [" ", html("b", {}, `⇒ ${step.change}`)]),
+    );
   }
 
   foldRow(steps) {
@@ -1062,8 +1512,16 @@ class ProtocolPage {
       if (quiet) for (const step of steps) step.opened = true;
       this.seek(nearest.number);
     };
-    const words = quiet ? `${plural(steps.length, "step")} without a change` : plural(steps.length, "more step");
-    return html("tr", { class: "fold", onclick }, html("td"), this.lifelines(nearest), html("td", {}, `⋯ ${words}`));
+    const words = quiet
+      ? `${plural(steps.length, "step")} without a change`
+      : plural(steps.length, "more step");
+    return html(
+      "tr",
+      { class: "fold", onclick },
+      html("td"),
+      this.lifelines(nearest),
+      html("td", {}, `⋯ ${words}`),
+    );
   }
 
   drawArrows() {
@@ -1077,10 +1535,20 @@ class ProtocolPage {
       if (this.rows.has(origin) || origin < topmost) {
         const current = [number, origin].includes(this.current.number);
         const d = `M${x(sender)} ${origin < topmost ? 0 : y(origin)}L${x(step.node)} ${y(number)}`;
-        paths.push(svg("path", { class: `${current ? "current" : ""} ${step.duplicate ? "duplicate" : ""}`, d }));
+        paths.push(
+          svg("path", {
+            class: `${current ? "current" : ""} ${step.duplicate ? "duplicate" : ""}`,
+            d,
+          }),
+        );
       }
       for (const [target, , arrival, dropped] of step.sent ?? []) {
-        if (arrival !== null || !this.heads.has(target) || (!dropped && step.t === this.steps.at(-1).t)) continue;
+        if (
+          arrival !== null ||
+          !this.heads.has(target) ||
+          (!dropped && step.t === this.steps.at(-1).t)
+        )
+          continue;
         const reach = x(target) - x(step.node);
         const d = `M${x(step.node)} ${y(number)}l${reach - Math.sign(reach) * 22} 9m-3 -3l6 6m0 -6l-6 6`;
         paths.push(svg("path", { class: "lost", d }));
@@ -1090,21 +1558,56 @@ class ProtocolPage {
   }
 
   drawState(step) {
-    const logs = step.states.map((state) => state?.log.flatMap(([term, count]) => Array(count).fill(term)));
-    const longest = Math.max(...logs.map((log, n) => (log ? step.states[n].compacted + log.length : 0)));
+    const logs = step.states.map((state) =>
+      state?.log.flatMap(([term, count]) => Array(count).fill(term)),
+    );
+    const longest = Math.max(
+      ...logs.map((log, n) => (log ? step.states[n].compacted + log.length : 0)),
+    );
     const sent = (step.sent ?? []).map(([target, text, arrival, dropped]) =>
-      html("li", {}, html("b", {}, `→ ${target} `), text,
-        arrival === null && html("span", "alarm", ` ✕ ${dropped ? `dropped: ${dropped}` : "not delivered by the end"}`)));
-    setChildren(this.state,
+      html(
+        "li",
+        {},
+        html("b", {}, `→ ${target} `),
+        text,
+        arrival === null &&
+          html(
+            "span",
+            "alarm",
+            ` ✕ ${dropped ? `dropped: ${dropped}` : "not delivered by the end"}`,
+          ),
+      ),
+    );
+    setChildren(
+      this.state,
       html("h2", {}, `Step ${step.number}, at ${step.t.toFixed(4)} s`),
-      html("p", {}, stepWords(step),
-        step.origin && html("span", "muted", ` (sent ${((step.t - step.origin[2]) * 1000).toFixed(1)} ms earlier)`)),
-      html("ul", "effects", step.details?.map((detail) => html("li", {}, detail)), sent),
+      html(
+        "p",
+        {},
+        stepWords(step),
+        step.origin &&
+          html(
+            "span",
+            "muted",
+            ` (sent ${((step.t - step.origin[2]) * 1000).toFixed(1)} ms earlier)`,
+          ),
+      ),
+      html(
+        "ul",
+        "effects",
+        step.details?.map((detail) => html("li", {}, detail)),
+        sent,
+      ),
       this.hasStates && [
         step.states.map((state, n) => state && memberCard(this.nodes[n], state, logs[n], longest)),
-        html("p", "muted", "A box is an entry with its term; solid if committed.",
-          step.states.some((state) => state?.configs) && " A round one is a configuration entry."),
-      ]);
+        html(
+          "p",
+          "muted",
+          "A box is an entry with its term; solid if committed.",
+          step.states.some((state) => state?.configs) && " A round one is a configuration entry.",
+        ),
+      ],
+    );
   }
 }
 
@@ -1113,11 +1616,19 @@ function stepWords({ node, text, fault, origin, duplicate }) {
   return [!fault && html("span", "muted", who), text, duplicate && " (duplicate)"];
 }
 
-const entryTitle = (index, term, commit) => `entry ${index}, term ${term}, ${index <= commit ? "" : "not "}committed`;
+const entryTitle = (index, term, commit) =>
+  `entry ${index}, term ${term}, ${index <= commit ? "" : "not "}committed`;
 
 /** Draw a log entry as a box with its term, solid if it is committed, and its index. */
 function entryBox(index, term, commit) {
-  return [html("span", { class: index <= commit ? "task committed" : "task", style: hue(term) }, `${term}`), html("small", {}, `${index}`)];
+  return [
+    html(
+      "span",
+      { class: index <= commit ? "task committed" : "task", style: hue(term) },
+      `${term}`,
+    ),
+    html("small", {}, `${index}`),
+  ];
 }
 
 /** Draw a member with the end of its log. Equal indexes of all members are in one column. */
@@ -1133,7 +1644,18 @@ function memberCard(name, state, log, longest) {
     const change = configs[index];
     const title = entryTitle(index, term, commit) + (change ? `: ${change}` : "");
     if (change) changes.push(html("p", "muted", `entry ${index}: ${change}`));
-    entries.push(html("div", { class: change ? "config" : "", role: "img", title, style: { "grid-column": index - base } }, entryBox(index, term, commit)));
+    entries.push(
+      html(
+        "div",
+        {
+          class: change ? "config" : "",
+          role: "img",
+          title,
+          style: { "grid-column": index - base },
+        },
+        entryBox(index, term, commit),
+      ),
+    );
   }
   const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
   let index = compacted;
@@ -1141,13 +1663,17 @@ function memberCard(name, state, log, longest) {
     if (index < base) earlier.push(`${index + 1}–${Math.min(index + count, base)} of term ${term}`);
     index += count;
   }
-  return html("div", `node${role === "down" ? " off" : ""}${role === "leader" ? " leads" : ""}`,
+  return html(
+    "div",
+    `node${role === "down" ? " off" : ""}${role === "leader" ? " leads" : ""}`,
     html("div", "name", html("h3", {}, name), roleBadge(state)),
-    (role !== "down" || last > 0) && html("p", "muted", `${last ? `last index ${last}` : "empty log"} · commit index ${commit}`),
+    (role !== "down" || last > 0) &&
+      html("p", "muted", `${last ? `last index ${last}` : "empty log"} · commit index ${commit}`),
     membership && html("p", "muted", membership),
     earlier.length > 0 && html("p", "muted", `earlier entries: ${earlier.join(", ")}`),
     html("div", "log", entries),
-    changes);
+    changes,
+  );
 }
 
 if (document.getElementById("data")) {

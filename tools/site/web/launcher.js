@@ -3,7 +3,8 @@
 
 const KEEP_INTERVAL_MS = 1000;
 const SESSION_KEY = `simswarm:${location.pathname}${location.search}`;
-const UNSUPPORTED = "This browser can't run the playground, which needs WebAssembly and Web Workers. " +
+const UNSUPPORTED =
+  "This browser can't run the playground, which needs WebAssembly and Web Workers. " +
   "Use a current version of Chrome, Edge or Firefox, or install simswarm and run simswarm play.";
 
 /** Calls the functions of worker.js. */
@@ -14,9 +15,12 @@ class WorkerClient {
     this.callCount = 0;
     // Only a worker from a blob inherits the page's Content-Security-Policy.
     const source = `import(${JSON.stringify(new URL("worker.js", location.href))}).catch(reportError);`;
-    this.worker = new Worker(URL.createObjectURL(new Blob([source], { type: "text/javascript" })), { type: "module" });
+    this.worker = new Worker(URL.createObjectURL(new Blob([source], { type: "text/javascript" })), {
+      type: "module",
+    });
     this.listening = new Promise((resolve, reject) => {
-      this.worker.onerror = (event) => reject(new Error(event.message ?? "the worker can't be started"));
+      this.worker.onerror = (event) =>
+        reject(new Error(event.message ?? "the worker can't be started"));
       this.worker.onmessage = ({ data }) => {
         if (data.type === "listening") resolve();
         else if (data.type === "progress") onProgress(data);
@@ -70,13 +74,16 @@ async function keepSession(client) {
       await new Promise((resolve) => setTimeout(resolve, KEEP_INTERVAL_MS));
     }
   } catch (error) {
-    addNotice(`From now on, a reload loses your changes, so use Save session. The reason: ${error.message}`);
+    addNotice(
+      `From now on, a reload loses your changes, so use Save session. The reason: ${error.message}`,
+    );
   }
 }
 
 /** Return the reason why this page can't run, or null. */
 function findObstacle() {
-  if (location.protocol === "file:") return "The playground needs a web server. Run python -m http.server in its directory, and open the URL that it prints.";
+  if (location.protocol === "file:")
+    return "The playground needs a web server. Run python -m http.server in its directory, and open the URL that it prints.";
   return typeof WebAssembly === "object" && typeof Worker === "function" ? null : UNSUPPORTED;
 }
 
@@ -87,14 +94,21 @@ async function launch() {
       const [status, json] = await client.call("answer", path, body);
       return { status, result: JSON.parse(json) };
     },
-    describeFailure: ({ message }) => `The simulation has failed: ${message}. Reload the page to continue.`,
+    describeFailure: ({ message }) =>
+      `The simulation has failed: ${message}. Reload the page to continue.`,
   });
   const obstacle = findObstacle();
   if (obstacle) return page.showBanner("connection", obstacle);
 
   const stage = html("span", {}, "Downloading the simulator");
   const bar = html("progress", { max: 1, "aria-label": "progress of the start" });
-  const loading = html("p", { id: "loading", class: "group", role: "status" }, bar, stage, html("a", { href: "licenses.txt" }, "Licenses"));
+  const loading = html(
+    "p",
+    { id: "loading", class: "group", role: "status" },
+    bar,
+    stage,
+    html("a", { href: "licenses.txt" }, "Licenses"),
+  );
   Object.assign(loading.style, { justifyContent: "center", marginTop: "30vh" });
   byId("playground").before(loading);
   try {
@@ -107,7 +121,10 @@ async function launch() {
     const notice = await client.call("start", DOWNLOAD_SIZES, lesson, readKeptSession());
     if (notice) addNotice(notice);
   } catch (error) {
-    return page.showBanner("connection", `The playground can't start: ${error.message}. Reload the page, or use a current version of Chrome, Edge or Firefox.`);
+    return page.showBanner(
+      "connection",
+      `The playground can't start: ${error.message}. Reload the page, or use a current version of Chrome, Edge or Firefox.`,
+    );
   } finally {
     loading.remove();
   }

@@ -14,7 +14,12 @@ const ERROR_MESSAGES = {
 };
 
 export function createLibraries(pyodide) {
-  return { p256, chacha20poly1305, parseCel: parse, createBash: (...values) => createBash(pyodide, ...values) };
+  return {
+    p256,
+    chacha20poly1305,
+    parseCel: parse,
+    createBash: (...values) => createBash(pyodide, ...values),
+  };
 }
 
 /**
@@ -23,7 +28,10 @@ export function createLibraries(pyodide) {
  */
 function createBash(pyodide, root, options, names = [], callBuiltin = null) {
   async function builtin({ name, argv, stdin, env, cwd }) {
-    const [output, error] = await callBuiltin(name, JSON.stringify({ argv, stdin: stdin ?? "", env, cwd }));
+    const [output, error] = await callBuiltin(
+      name,
+      JSON.stringify({ argv, stdin: stdin ?? "", env, cwd }),
+    );
     if (error) throw error; // bashkit prints it, and sets the status 1
     return output;
   }
@@ -36,7 +44,12 @@ function createHostFiles({ FS, PATH, ERRNO_CODES }, root) {
   const list = (path) => FS.readdir(path).filter((name) => name !== "." && name !== "..");
   function stat(path) {
     const { mode, size, mtime } = FS.stat(path);
-    return { type: FS.isDir(mode) ? "dir" : "file", size, mode: mode & 0o777, mtimeMs: Number(mtime) };
+    return {
+      type: FS.isDir(mode) ? "dir" : "file",
+      size,
+      mode: mode & 0o777,
+      mtimeMs: Number(mtime),
+    };
   }
   function remove(path, isRecursive) {
     if (stat(path).type === "file") return FS.unlink(path);
@@ -53,13 +66,17 @@ function createHostFiles({ FS, PATH, ERRNO_CODES }, root) {
     exists: (path) => FS.analyzePath(path).exists,
     chmod: (path, mode) => FS.chmod(path, mode),
   };
-  const confine = (operation) => (path, ...values) => {
-    try {
-      return operation(root + PATH.normalize(`/${path}`), ...values);
-    } catch ({ errno }) {
-      const code = Object.keys(ERRNO_CODES).find((name) => ERRNO_CODES[name] === errno) ?? "EIO";
-      throw Object.assign(new Error(ERROR_MESSAGES[code] ?? code), { code });
-    }
-  };
-  return Object.fromEntries(Object.entries(operations).map(([name, operation]) => [name, confine(operation)]));
+  const confine =
+    (operation) =>
+    (path, ...values) => {
+      try {
+        return operation(root + PATH.normalize(`/${path}`), ...values);
+      } catch ({ errno }) {
+        const code = Object.keys(ERRNO_CODES).find((name) => ERRNO_CODES[name] === errno) ?? "EIO";
+        throw Object.assign(new Error(ERROR_MESSAGES[code] ?? code), { code });
+      }
+    };
+  return Object.fromEntries(
+    Object.entries(operations).map(([name, operation]) => [name, confine(operation)]),
+  );
 }

@@ -29,7 +29,10 @@ async function downloadWithProgress(sizes) {
     received += size;
     report("Downloading the simulator", received / total);
   };
-  const entries = Object.keys(sizes).map(async (path) => [path.split("/").at(-1), await download(path, onChunk)]);
+  const entries = Object.keys(sizes).map(async (path) => [
+    path.split("/").at(-1),
+    await download(path, onChunk),
+  ]);
   return Object.fromEntries(await Promise.all(entries));
 }
 
@@ -40,15 +43,22 @@ const FUNCTIONS = {
     report("Starting Python");
     // Pyodide requests its own two files again, and gets them from the browser's cache.
     const [pyodide, course] = await Promise.all([
-      loadPyodide({ indexURL: locate("lib/pyodide/"), env: { PYDANTIC_DISABLE_PLUGINS: "__all__" } }),
+      loadPyodide({
+        indexURL: locate("lib/pyodide/"),
+        env: { PYDANTIC_DISABLE_PLUGINS: "__all__" },
+      }),
       download("course.json"),
       initBashkit(files["bashkit_wasm_bg.wasm"]),
     ]);
     report("Loading simswarm");
-    pyodide.unpackArchive(files["python.zip"], "zip", { extractDir: pyodide.pyimport("site").getsitepackages().get(0) });
+    pyodide.unpackArchive(files["python.zip"], "zip", {
+      extractDir: pyodide.pyimport("site").getsitepackages().get(0),
+    });
     pyodide.registerJsModule("libraries", createLibraries(pyodide));
     pyodide.runPython("import gc; gc.disable()"); // Importing makes many objects, and no garbage.
-    playground = pyodide.pyimport("static_playground").StaticPlayground(new TextDecoder().decode(course));
+    playground = pyodide
+      .pyimport("static_playground")
+      .StaticPlayground(new TextDecoder().decode(course));
     pyodide.runPython("gc.freeze(); gc.enable()");
     report(snapshot ? "Replaying your session" : "Starting the machines");
     return playground.start(lesson, snapshot);
@@ -63,7 +73,11 @@ onmessage = async ({ data: { id, name, values } }) => {
   } catch (error) {
     console.error(error);
     // A Python error has a `type`, and a whole traceback as its message.
-    postMessage({ type: "result", id, error: error.type ? `a bug in simswarm (${error.type})` : error.message });
+    postMessage({
+      type: "result",
+      id,
+      error: error.type ? `a bug in simswarm (${error.type})` : error.message,
+    });
   }
 };
 postMessage({ type: "listening" });

@@ -3,11 +3,14 @@
 const MAX_COLUMNS = 5;
 const AXIS_STEP_MS = 30_000; // the axis grows in steps, so that it doesn't move all the time
 
-const quoteForShell = (word) => (/^[\w.,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+const quoteForShell = (word) =>
+  /^[\w.,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 /** Return the sides of a partition as lists of nodes, beginning with the side that is cut off least. */
 function rankSides(nodes) {
-  return [...groupBy(nodes, (node) => node.side).values()].sort((a, b) => countCuts(a) - countCuts(b));
+  return [...groupBy(nodes, (node) => node.side).values()].sort(
+    (a, b) => countCuts(a) - countCuts(b),
+  );
 }
 
 const countCuts = (side) => Math.min(...side.map((node) => node.cuts));
@@ -33,7 +36,9 @@ function listFaultActions(node, nodes) {
   const isPaused = outage === "frozen";
   const heal = findHealCommand(node, nodes);
   return [
-    outage && !isPaused && outage !== "booting" ? ["Restart", sim("restart")] : ["Crash", sim("crash")],
+    outage && !isPaused && outage !== "booting"
+      ? ["Restart", sim("restart")]
+      : ["Crash", sim("crash")],
     nodes.length > 1 && (heal ? ["Heal", heal] : ["Cut off", sim("partition")]),
     isPaused && ["Resume", sim("resume")],
   ].filter(Boolean);
@@ -44,9 +49,20 @@ function describeDetails({ nodes = [], services = [] }) {
   const describePort = ([published, target, protocol, mode]) =>
     `${mode === "host" ? "host " : ""}port ${published || "*"}→${target}${protocol === "tcp" ? "" : `/${protocol}`}`;
   return {
-    nodes: new Map(nodes.map(({ name, address, labels }) => [name, [address, ...labels.map((label) => label.join("="))].join(" · ")])),
-    services: new Map(services.map(({ name, ports, networks }) =>
-      [name, [...ports.map(describePort), ...networks.map((network) => `network ${network}`)].map((text) => `· ${text}`).join(" ")])),
+    nodes: new Map(
+      nodes.map(({ name, address, labels }) => [
+        name,
+        [address, ...labels.map((label) => label.join("="))].join(" · "),
+      ]),
+    ),
+    services: new Map(
+      services.map(({ name, ports, networks }) => [
+        name,
+        [...ports.map(describePort), ...networks.map((network) => `network ${network}`)]
+          .map((text) => `· ${text}`)
+          .join(" "),
+      ]),
+    ),
   };
 }
 
@@ -56,14 +72,19 @@ class ClusterPanel {
     Object.assign(this, { runCommand: run, onSeek, actions: new Map(), now: 0 });
     this.past = null; // the time at which the user is looking back, or null if the view is live
     const seek = (t) => this.lookAt(t);
-    const controls = (name) => [this.layers.createSlot(name), this.actions.set(name, html("div", "actions")).get(name)];
+    const controls = (name) => [
+      this.layers.createSlot(name),
+      this.actions.set(name, html("div", "actions")).get(name),
+    ];
     this.view = new RunView({ seek, controls });
     this.layers = new LayerView(this.view, () => this.lookAt(this.past));
     this.timeline = new Timeline([this.view], { preview: seek, seek });
     this.timeline.slider.onkeydown = (event) => this.onSliderKey(event);
     byId("cluster").append(this.view.stage, this.timeline.element);
     byId("cluster").after(this.view.story, this.view.taskPanel.element);
-    new ResizeObserver(() => this.view.current && reveal(this.view.story, this.view.current)).observe(this.view.story);
+    new ResizeObserver(
+      () => this.view.current && reveal(this.view.story, this.view.current),
+    ).observe(this.view.story);
   }
 
   update(update) {
@@ -97,16 +118,32 @@ class ClusterPanel {
     this.view.showTimers(isLive ? this.timers : []);
     this.timeline.show(this.past ?? this.now);
     const { nodes } = this;
-    const columns = nodes.length <= MAX_COLUMNS ? nodes.length : Math.min(Math.ceil(nodes.length / 2), MAX_COLUMNS);
+    const columns =
+      nodes.length <= MAX_COLUMNS
+        ? nodes.length
+        : Math.min(Math.ceil(nodes.length / 2), MAX_COLUMNS);
     this.view.stage.style.setProperty("--columns", columns);
     this.view.sides.classList.toggle("one-row", columns === nodes.length);
     for (const node of nodes) {
-      updateChildren(this.actions.get(node.name), listFaultActions(node, nodes).map(([label, command]) => {
-        const attributes = { title: command, "aria-label": `${label} ${node.name}`, onclick: () => this.runCommand(command) };
-        return html("button", isLive ? attributes : { ...attributes, disabled: "" }, label);
-      }));
+      updateChildren(
+        this.actions.get(node.name),
+        listFaultActions(node, nodes).map(([label, command]) => {
+          const attributes = {
+            title: command,
+            "aria-label": `${label} ${node.name}`,
+            onclick: () => this.runCommand(command),
+          };
+          return html("button", isLive ? attributes : { ...attributes, disabled: "" }, label);
+        }),
+      );
     }
-    this.layers.draw({ t: this.past ?? this.now, isLive, nodes, run: this.run, update: this.state });
+    this.layers.draw({
+      t: this.past ?? this.now,
+      isLive,
+      nodes,
+      run: this.run,
+      update: this.state,
+    });
   }
 
   /** The nodes at the displayed time. */

@@ -29,7 +29,15 @@ class Connection {
    * `onUpdate(update)` receives each poll's result, and `onFailure(error)` each failure to poll.
    */
   constructor(send, { onUpdate, onFailure }) {
-    Object.assign(this, { send, onUpdate, onFailure, known: {}, past: null, hurryUntil: 0, lastAction: Promise.resolve() });
+    Object.assign(this, {
+      send,
+      onUpdate,
+      onFailure,
+      known: {},
+      past: null,
+      hurryUntil: 0,
+      lastAction: Promise.resolve(),
+    });
   }
 
   async request(path, body = {}) {
@@ -93,7 +101,9 @@ function askToConfirm(title, text, action) {
   accept.onclick = () => dialog.close("accepted");
   dialog.returnValue = "";
   dialog.showModal();
-  return new Promise((resolve) => (dialog.onclose = () => resolve(dialog.returnValue === "accepted")));
+  return new Promise(
+    (resolve) => (dialog.onclose = () => resolve(dialog.returnValue === "accepted")),
+  );
 }
 
 function download(name, text) {

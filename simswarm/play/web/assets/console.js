@@ -21,7 +21,8 @@ class Screen {
       else if (kind === "clear") this.clear();
       else this.addLine(kind, label && html("span", "prompt-label", label), text);
     }
-    for (let excess = this.element.childElementCount - MAX_LINES; excess > 0; excess--) this.element.firstChild.remove();
+    for (let excess = this.element.childElementCount - MAX_LINES; excess > 0; excess--)
+      this.element.firstChild.remove();
   }
 
   addLine(kind, ...content) {
@@ -70,23 +71,42 @@ class InputHistory {
 
 class ConsolePanel {
   constructor({ name, history }, connection, onCommand) {
-    Object.assign(this, { name, connection, onCommand, history: new InputHistory(history ?? []), isFollowing: true });
+    Object.assign(this, {
+      name,
+      connection,
+      onCommand,
+      history: new InputHistory(history ?? []),
+      isFollowing: true,
+    });
     this.screen = new Screen(name);
     this.queued = html("div", "queued");
     this.label = html("span", "prompt-label");
     this.candidates = html("div", { class: "candidates", role: "status" });
     this.input = html("textarea", {
-      rows: 1, "aria-label": `command on ${name}`, "aria-describedby": "keys",
-      spellcheck: false, autocapitalize: "off", autocomplete: "off", autocorrect: "off",
+      rows: 1,
+      "aria-label": `command on ${name}`,
+      "aria-describedby": "keys",
+      spellcheck: false,
+      autocapitalize: "off",
+      autocomplete: "off",
+      autocorrect: "off",
       onkeydown: (event) => this.onKey(event),
       oninput: () => this.onEdit(),
     });
-    this.element = html("div", {
-      class: "console", tabindex: 0,
-      onclick: () => getSelection().isCollapsed && this.focus(),
-      onkeydown: (event) => this.onShortcut(event),
-      onscroll: () => this.onScroll(),
-    }, this.screen.element, this.queued, html("div", "input-line", this.label, this.input), this.candidates);
+    this.element = html(
+      "div",
+      {
+        class: "console",
+        tabindex: 0,
+        onclick: () => getSelection().isCollapsed && this.focus(),
+        onkeydown: (event) => this.onShortcut(event),
+        onscroll: () => this.onScroll(),
+      },
+      this.screen.element,
+      this.queued,
+      html("div", "input-line", this.label, this.input),
+      this.candidates,
+    );
     new ResizeObserver(() => this.fitInput()).observe(this.element);
   }
 
@@ -96,7 +116,8 @@ class ConsolePanel {
     this.screen.add(state.entries);
     setText(this.label, state.is_busy ? "" : state.label);
     setText(this.queued, state.queued.join("\n"));
-    this.input.placeholder = this.screen.element.firstChild || state.is_busy ? "" : "Type a command, or help";
+    this.input.placeholder =
+      this.screen.element.firstChild || state.is_busy ? "" : "Type a command, or help";
     this.element.setAttribute("data-busy", state.is_busy);
     this.follow();
     return state.entries.some(({ kind }) => kind !== "clear");
@@ -110,7 +131,9 @@ class ConsolePanel {
 
   onScroll() {
     const { scrollTop, scrollHeight, clientHeight } = this.element;
-    this.isFollowing = scrollTop === this.followedTo && this.isFollowing || scrollHeight - scrollTop - clientHeight < 8;
+    this.isFollowing =
+      (scrollTop === this.followedTo && this.isFollowing) ||
+      scrollHeight - scrollTop - clientHeight < 8;
   }
 
   focus() {
@@ -144,8 +167,10 @@ class ConsolePanel {
     if (event.isComposing || event.ctrlKey || event.metaKey || event.altKey || shiftKey) return;
     if (key === "Enter") this.submit();
     else if (key === "Tab" && value.trim() && !isLeaving) this.complete();
-    else if (key === "ArrowUp" && !value.slice(0, selectionStart).includes("\n")) this.setInput(this.history.move(-1, value));
-    else if (key === "ArrowDown" && !value.slice(selectionStart).includes("\n")) this.setInput(this.history.move(1, value));
+    else if (key === "ArrowUp" && !value.slice(0, selectionStart).includes("\n"))
+      this.setInput(this.history.move(-1, value));
+    else if (key === "ArrowDown" && !value.slice(selectionStart).includes("\n"))
+      this.setInput(this.history.move(1, value));
     else return;
     event.preventDefault();
   }
@@ -153,7 +178,8 @@ class ConsolePanel {
   /** Handle the keys that also work after the user has selected some output. */
   onShortcut(event) {
     const { key, ctrlKey, metaKey } = event;
-    const hasSelection = Boolean(String(getSelection())) || this.input.selectionStart !== this.input.selectionEnd;
+    const hasSelection =
+      Boolean(String(getSelection())) || this.input.selectionStart !== this.input.selectionEnd;
     if (ctrlKey && key === "c" && !hasSelection) this.interrupt();
     else if (ctrlKey && key === "l") this.send("clear");
     else {
@@ -201,8 +227,11 @@ class ConsolePanel {
     this.setInput(result.text + value.slice(selectionStart), result.text.length);
     const { candidates } = result;
     if (candidates.length < 2) return;
-    setChildren(this.candidates, candidates.slice(0, MAX_CANDIDATES).map((word) => [html("span", {}, word), " "]),
-      candidates.length > MAX_CANDIDATES && `and ${candidates.length - MAX_CANDIDATES} more`);
+    setChildren(
+      this.candidates,
+      candidates.slice(0, MAX_CANDIDATES).map((word) => [html("span", {}, word), " "]),
+      candidates.length > MAX_CANDIDATES && `and ${candidates.length - MAX_CANDIDATES} more`,
+    );
     this.follow();
   }
 }
@@ -211,7 +240,13 @@ class ConsolePanel {
 class Workbench {
   /** `onCommand()` is called when a typed or clicked command has been sent. */
   constructor(connection, onCommand) {
-    Object.assign(this, { connection, onCommand, consoles: new Map(), tabs: new Map(), tabCount: 0 });
+    Object.assign(this, {
+      connection,
+      onCommand,
+      consoles: new Map(),
+      tabs: new Map(),
+      tabCount: 0,
+    });
     this.files = new FilesPanel(connection);
     this.addTab(this.files, "Files").classList.add("files-tab");
     byId("tabs").onkeydown = (event) => this.onTabKey(event);
@@ -226,7 +261,8 @@ class Workbench {
   /** Send text to the prompt, and Ctrl-C to Stop unless it copies, wherever the focus is. A console handles its own keys. */
   onPageKey({ key, ctrlKey, metaKey, altKey, target }) {
     if (target.closest(".console")) return;
-    if (ctrlKey && key === "c" && !byId("stop").hidden && !String(getSelection())) byId("stop").click();
+    if (ctrlKey && key === "c" && !byId("stop").hidden && !String(getSelection()))
+      byId("stop").click();
     const isText = /^\S$/u.test(key) && !(ctrlKey || metaKey || altKey); // A space presses the focused button.
     const isEditing = target.closest("textarea, input:not([type=range]), dialog");
     if (isText && !isEditing && this.selected === this.console) this.console.focus();
@@ -235,13 +271,21 @@ class Workbench {
   /** Keep the selected tab and the unsent inputs for a reload. The server has everything else. */
   store() {
     const inputs = [...this.consoles].map(([name, { input }]) => [name, input.value]);
-    const state = { inputs, consoleName: this.console.name, showsFiles: this.selected === this.files };
+    const state = {
+      inputs,
+      consoleName: this.console.name,
+      showsFiles: this.selected === this.files,
+    };
     sessionStorage.setItem(STORAGE_KEY, JSON.stringify(state));
   }
 
   /** Restore what `store` has kept, and focus the selected panel. */
   restore() {
-    const { inputs = [], consoleName, showsFiles } = JSON.parse(sessionStorage.getItem(STORAGE_KEY)) ?? {};
+    const {
+      inputs = [],
+      consoleName,
+      showsFiles,
+    } = JSON.parse(sessionStorage.getItem(STORAGE_KEY)) ?? {};
     for (const [name, text] of inputs) this.consoles.get(name)?.setInput(text);
     this.select(this.consoles.get(consoleName) ?? this.console);
     this.select(showsFiles ? this.files : this.console).focus();
@@ -249,11 +293,25 @@ class Workbench {
 
   addTab(panel, title) {
     const id = `tab-${this.tabCount++}`;
-    const tab = html("button", {
-      id, role: "tab", tabindex: -1, "aria-selected": false, "aria-controls": `${id}-panel`,
-      onclick: () => this.select(panel).focus(),
-    }, html("span", {}, title), html("span", { class: "marker", "aria-hidden": true }));
-    for (const [name, value] of [["id", `${id}-panel`], ["role", "tabpanel"], ["aria-labelledby", id], ["hidden", ""]]) {
+    const tab = html(
+      "button",
+      {
+        id,
+        role: "tab",
+        tabindex: -1,
+        "aria-selected": false,
+        "aria-controls": `${id}-panel`,
+        onclick: () => this.select(panel).focus(),
+      },
+      html("span", {}, title),
+      html("span", { class: "marker", "aria-hidden": true }),
+    );
+    for (const [name, value] of [
+      ["id", `${id}-panel`],
+      ["role", "tabpanel"],
+      ["aria-labelledby", id],
+      ["hidden", ""],
+    ]) {
       panel.element.setAttribute(name, value);
     }
     byId("workbench").append(panel.element);
@@ -268,7 +326,12 @@ class Workbench {
   /** Show the `ConsoleState`s. Tabs are added and removed as the nodes change. */
   update(states) {
     const previous = this.consoles;
-    this.consoles = new Map(states.map((state) => [state.name, previous.get(state.name) ?? new ConsolePanel(state, this.connection, this.onCommand)]));
+    this.consoles = new Map(
+      states.map((state) => [
+        state.name,
+        previous.get(state.name) ?? new ConsolePanel(state, this.connection, this.onCommand),
+      ]),
+    );
     for (const [name, panel] of previous) {
       if (this.consoles.has(name)) continue;
       panel.element.remove();
@@ -277,15 +340,26 @@ class Workbench {
     for (const state of states) {
       const panel = this.consoles.get(state.name);
       const tab = this.tabs.get(panel) ?? this.addTab(panel, state.name);
-      if (panel.update(state) && panel !== this.selected && !state.history) tab.classList.add("unread");
+      if (panel.update(state) && panel !== this.selected && !state.history)
+        tab.classList.add("unread");
       if (!panel.screen.element.firstChild) tab.classList.remove("unread");
       tab.classList.toggle("busy", state.is_busy);
-      tab.title = tab.classList.contains("unread") ? "has new output" : state.is_busy ? "is running a command" : "";
-      setText(tab.firstChild, state.node === state.name ? state.name : `${state.name} → ${state.node}`);
+      tab.title = tab.classList.contains("unread")
+        ? "has new output"
+        : state.is_busy
+          ? "is running a command"
+          : "";
+      setText(
+        tab.firstChild,
+        state.node === state.name ? state.name : `${state.name} → ${state.node}`,
+      );
     }
     const isUnsaved = this.files.isModified && this.files.status.className === "error";
     setText(this.tabs.get(this.files).firstChild, isUnsaved ? "Files (not saved)" : "Files");
-    arrange(byId("tabs"), this.panels.map((panel) => this.tabs.get(panel)));
+    arrange(
+      byId("tabs"),
+      this.panels.map((panel) => this.tabs.get(panel)),
+    );
     if (!this.tabs.has(this.console)) this.select(this.panels[0]);
     this.drawStatus();
   }
@@ -316,7 +390,12 @@ class Workbench {
   onTabKey(event) {
     const { panels } = this;
     const position = panels.indexOf(this.selected);
-    const target = { ArrowLeft: position - 1, ArrowRight: (position + 1) % panels.length, Home: 0, End: -1 }[event.key];
+    const target = {
+      ArrowLeft: position - 1,
+      ArrowRight: (position + 1) % panels.length,
+      Home: 0,
+      End: -1,
+    }[event.key];
     if (target === undefined) return;
     event.preventDefault();
     this.tabs.get(this.select(panels.at(target))).focus();

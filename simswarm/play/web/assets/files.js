@@ -17,33 +17,78 @@ function encodeBase64(bytes) {
 
 class FilesPanel {
   constructor(connection) {
-    Object.assign(this, { connection, paths: [], path: null, savedText: "", hash: "", lastSave: Promise.resolve() });
+    Object.assign(this, {
+      connection,
+      paths: [],
+      path: null,
+      savedText: "",
+      hash: "",
+      lastSave: Promise.resolve(),
+    });
     this.list = html("ul", { "aria-label": "files" });
     this.newName = html("input", {
-      "aria-label": "name of the new file", placeholder: "stack.yml", hidden: "", spellcheck: false,
+      "aria-label": "name of the new file",
+      placeholder: "stack.yml",
+      hidden: "",
+      spellcheck: false,
       onkeydown: (event) => this.onNameKey(event),
       onblur: () => (this.newName.hidden = true),
     });
-    this.picker = html("input", { type: "file", multiple: "", hidden: "", onchange: () => this.upload([...this.picker.files]) });
+    this.picker = html("input", {
+      type: "file",
+      multiple: "",
+      hidden: "",
+      onchange: () => this.upload([...this.picker.files]),
+    });
     this.title = html("b");
     this.status = html("span", { role: "status" });
     this.editor = html("textarea", {
-      "aria-label": "content of the file", wrap: "off", spellcheck: false, autocapitalize: "off", hidden: "",
+      "aria-label": "content of the file",
+      wrap: "off",
+      spellcheck: false,
+      autocapitalize: "off",
+      hidden: "",
       oninput: () => this.onEdit(),
       onkeydown: (event) => this.onEditorKey(event),
       onblur: () => this.save(),
     });
-    this.conflict = html("div", { class: "file-actions conflict", hidden: "" },
+    this.conflict = html(
+      "div",
+      { class: "file-actions conflict", hidden: "" },
       html("button", { onclick: () => this.save({ overwrite: true }) }, "Overwrite with my text"),
-      html("button", { onclick: () => this.load(this.path) }, "Discard my text"));
-    this.placeholder = html("p", "empty",
-      "Create or upload a file, such as a stack file. All nodes share these files, which exist only in memory.");
+      html("button", { onclick: () => this.load(this.path) }, "Discard my text"),
+    );
+    this.placeholder = html(
+      "p",
+      "empty",
+      "Create or upload a file, such as a stack file. All nodes share these files, which exist only in memory.",
+    );
     this.newButton = html("button", { onclick: () => this.askForName() }, "New file");
-    this.element = html("div", "files",
-      html("div", "file-list",
-        html("div", "file-actions", this.newButton, html("button", { onclick: () => this.picker.click() }, "Upload")),
-        this.newName, this.picker, this.list),
-      html("div", "editor", html("div", "editor-bar", this.title, this.status), this.conflict, this.editor, this.placeholder));
+    this.element = html(
+      "div",
+      "files",
+      html(
+        "div",
+        "file-list",
+        html(
+          "div",
+          "file-actions",
+          this.newButton,
+          html("button", { onclick: () => this.picker.click() }, "Upload"),
+        ),
+        this.newName,
+        this.picker,
+        this.list,
+      ),
+      html(
+        "div",
+        "editor",
+        html("div", "editor-bar", this.title, this.status),
+        this.conflict,
+        this.editor,
+        this.placeholder,
+      ),
+    );
     addEventListener("beforeunload", (event) => this.isModified && event.preventDefault());
     setInterval(() => this.element.hidden || this.refresh(), REFRESH_MS);
   }
@@ -66,7 +111,8 @@ class FilesPanel {
     await this.refreshList();
     const { hash } = this;
     const path = this.path ?? this.paths[0];
-    const mayReplace = () => !this.isModified && !this.isOpening && this.hash === hash && (this.path ?? path) === path;
+    const mayReplace = () =>
+      !this.isModified && !this.isOpening && this.hash === hash && (this.path ?? path) === path;
     if (!path || !mayReplace()) return;
     try {
       const file = await this.connection.request("files/read", { path });
@@ -86,15 +132,32 @@ class FilesPanel {
   }
 
   drawList() {
-    updateChildren(this.list, this.paths.map((path) => html("li", { "data-key": path },
-      html("button", { "aria-current": path === this.path, onclick: () => this.open(path) }, shortPath(path)))));
+    updateChildren(
+      this.list,
+      this.paths.map((path) =>
+        html(
+          "li",
+          { "data-key": path },
+          html(
+            "button",
+            { "aria-current": path === this.path, onclick: () => this.open(path) },
+            shortPath(path),
+          ),
+        ),
+      ),
+    );
   }
 
   /** Open a file, which may not exist yet. Resolve to true unless that has failed or been declined. */
   async open(path) {
     this.isOpening = true;
-    const mayLeave = (await this.save()) ||
-      (await askToConfirm("Discard your changes?", `${shortPath(this.path)} could not be saved.`, "Discard"));
+    const mayLeave =
+      (await this.save()) ||
+      (await askToConfirm(
+        "Discard your changes?",
+        `${shortPath(this.path)} could not be saved.`,
+        "Discard",
+      ));
     const isOpen = mayLeave && (await this.load(path));
     this.isOpening = false;
     if (isOpen) this.editor.focus();
@@ -147,10 +210,17 @@ class FilesPanel {
   }
 
   async writeEdits(overwrite) {
-    const { path, editor: { value: text } } = this;
+    const {
+      path,
+      editor: { value: text },
+    } = this;
     if (!this.isModified) return true;
     try {
-      const hash = await this.write(path, new TextEncoder().encode(text), overwrite ? null : this.hash);
+      const hash = await this.write(
+        path,
+        new TextEncoder().encode(text),
+        overwrite ? null : this.hash,
+      );
       if (path === this.path) Object.assign(this, { hash, savedText: text });
     } catch (error) {
       this.conflict.hidden = error.status !== CHANGED_MEANWHILE;
@@ -165,7 +235,11 @@ class FilesPanel {
 
   /** Write a file that still has `baseHash`, or any file if that is null. Resolve to the new hash. */
   async write(path, bytes, baseHash) {
-    const hash = await this.connection.act("files/write", { path, content: encodeBase64(bytes), base_hash: baseHash });
+    const hash = await this.connection.act("files/write", {
+      path,
+      content: encodeBase64(bytes),
+      base_hash: baseHash,
+    });
     if (!this.paths.includes(path)) await this.refreshList();
     return hash;
   }
@@ -186,9 +260,14 @@ class FilesPanel {
     for (const file of files) {
       const path = HOME + file.name;
       const exists = this.paths.includes(path);
-      if (exists && !(await askToConfirm(`Replace ${file.name}?`, "A file of this name exists.", "Replace"))) continue;
+      if (
+        exists &&
+        !(await askToConfirm(`Replace ${file.name}?`, "A file of this name exists.", "Replace"))
+      )
+        continue;
       try {
-        if (file.size > MAX_UPLOAD_BYTES) throw new Error(`it exceeds ${MAX_UPLOAD_BYTES / 1e6} MB`);
+        if (file.size > MAX_UPLOAD_BYTES)
+          throw new Error(`it exceeds ${MAX_UPLOAD_BYTES / 1e6} MB`);
         await this.write(path, new Uint8Array(await file.arrayBuffer()), exists ? null : "");
       } catch (error) {
         this.report(`Can't upload ${file.name}: ${error.message}`, true);

@@ -4,34 +4,71 @@ const FIRST_SERVICE = "docker service create --name web --replicas 3 --publish 8
 
 /** Return a paragraph in which the text between backticks is code. */
 function prose(text, kind = "") {
-  return html("p", kind, text.split("`").map((part, n) => (n % 2 ? html("code", {}, part) : part)));
+  return html(
+    "p",
+    kind,
+    text.split("`").map((part, n) => (n % 2 ? html("code", {}, part) : part)),
+  );
 }
 
 /** Return what a newcomer should do next, as a text and optionally a command with its node. */
 function suggestNextStep({ nodes, hasServices, hasFaults, joinCommand }) {
   const running = nodes.filter((node) => !node.outage);
-  const manager = running.find((node) => node.role === "leader") ?? running.find((node) => node.role);
+  const manager =
+    running.find((node) => node.role === "leader") ?? running.find((node) => node.role);
   const outsider = running.find((node) => !isMember(node));
   if (outsider && !nodes.some(isMember)) {
     const text = "No machine is in a swarm yet. Click this command, then press Enter.";
     return { text, node: outsider.name, command: "docker swarm init" };
   }
-  if (!manager) return { text: "No manager is running. Restart one, or drag the slider back and continue from there." };
+  if (!manager)
+    return {
+      text: "No manager is running. Restart one, or drag the slider back and continue from there.",
+    };
   if (outsider && !hasServices) {
-    if (!joinCommand) return { text: "Print the command that adds a worker.", node: manager.name, command: "docker swarm join-token worker" };
-    return { text: `Add ${outsider.name} to the swarm with the command that the manager has printed.`, node: outsider.name, command: joinCommand };
+    if (!joinCommand)
+      return {
+        text: "Print the command that adds a worker.",
+        node: manager.name,
+        command: "docker swarm join-token worker",
+      };
+    return {
+      text: `Add ${outsider.name} to the swarm with the command that the manager has printed.`,
+      node: outsider.name,
+      command: joinCommand,
+    };
   }
-  if (!hasServices) return { text: "Run a service with three replicas.", node: manager.name, command: FIRST_SERVICE };
-  if (!hasFaults) return { text: "Now break something: click Crash on a node, and watch where its tasks go." };
-  return { text: "Click a task to follow its path, or drag the slider to look back. `help` lists all commands." };
+  if (!hasServices)
+    return {
+      text: "Run a service with three replicas.",
+      node: manager.name,
+      command: FIRST_SERVICE,
+    };
+  if (!hasFaults)
+    return { text: "Now break something: click Crash on a node, and watch where its tasks go." };
+  return {
+    text: "Click a task to follow its path, or drag the slider to look back. `help` lists all commands.",
+  };
 }
 
 class Guide {
   /** A lesson's step calls `openLayer(name)` when the student starts it, and `setSpeed(factor)` to wait. */
   constructor(connection, workbench, { openLayer, setSpeed }) {
-    Object.assign(this, { connection, workbench, openLayer, setSpeed, catalogue: [], failure: null });
+    Object.assign(this, {
+      connection,
+      workbench,
+      openLayer,
+      setSpeed,
+      catalogue: [],
+      failure: null,
+    });
     this.heading = html("div", "guide-heading");
-    this.body = html("div", { class: "guide-body", tabindex: 0, role: "group", "aria-label": "steps" });
+    this.body = html("div", {
+      class: "guide-body",
+      tabindex: 0,
+      role: "group",
+      "aria-label": "steps",
+    });
     byId("guide").append(this.heading, this.body);
     new ResizeObserver(() => this.scrollToProgress()).observe(this.body);
   }
@@ -48,38 +85,87 @@ class Guide {
 
   drawCatalogue({ text, node, command }) {
     updateChildren(this.heading, html("h2", {}, "Getting started"));
-    updateChildren(this.body,
+    updateChildren(
+      this.body,
       this.failure && html("p", { class: "alarm", role: "alert" }, this.failure),
       html("div", "suggestion", prose(text), command && this.commandButton(node, command)),
       this.catalogue.length > 0 && html("h2", {}, "Lessons"),
-      html("ol", "catalogue", this.catalogue.map(({ title, question }, position) => html("li", {},
-        html("button", { title: question, onclick: () => this.start(position) }, html("span", "number", `${position + 1}`), title)))));
+      html(
+        "ol",
+        "catalogue",
+        this.catalogue.map(({ title, question }, position) =>
+          html(
+            "li",
+            {},
+            html(
+              "button",
+              { title: question, onclick: () => this.start(position) },
+              html("span", "number", `${position + 1}`),
+              title,
+            ),
+          ),
+        ),
+      ),
+    );
     this.body.scrollTop = 0;
   }
 
   drawLesson({ position, steps, done, conclusion, offer }) {
     const { title, question } = this.catalogue[position];
     const next = this.catalogue[position + 1];
-    updateChildren(this.heading, html("h2", {}, title),
+    updateChildren(
+      this.heading,
+      html("h2", {}, title),
       html("button", { class: "link", onclick: () => this.choose(null) }, "Leave the lesson"),
       html("progress", { max: steps.length, value: done, "aria-label": "done steps" }),
-      html("span", { class: "muted", role: "status" }, `${done} of ${steps.length} done`));
-    updateChildren(this.body, prose(question, "lesson-question"),
-      html("ol", "lesson-steps", steps.map((step, n) => this.step(step, n, done, offer))),
-      done === steps.length && html("div", "conclusion", html("h3", {}, "Lesson complete"), prose(conclusion),
-        next && html("button", { class: "button", onclick: () => this.start(position + 1) }, `Next: ${next.title}`)));
+      html("span", { class: "muted", role: "status" }, `${done} of ${steps.length} done`),
+    );
+    updateChildren(
+      this.body,
+      prose(question, "lesson-question"),
+      html(
+        "ol",
+        "lesson-steps",
+        steps.map((step, n) => this.step(step, n, done, offer)),
+      ),
+      done === steps.length &&
+        html(
+          "div",
+          "conclusion",
+          html("h3", {}, "Lesson complete"),
+          prose(conclusion),
+          next &&
+            html(
+              "button",
+              { class: "button", onclick: () => this.start(position + 1) },
+              `Next: ${next.title}`,
+            ),
+        ),
+    );
     this.scrollToProgress();
   }
 
   step(step, number, done, offer) {
     const { text, node, command, explanation, layer } = step;
     const state = number < done ? "done" : number === done ? "current" : "later";
-    const mark = state === "done" ? html("span", { class: "number", role: "img", "aria-label": "done" }, "✓") : html("span", "number", `${number + 1}`);
-    return html("li", { class: state, "aria-current": state === "current" && "step" }, mark,
-      html("div", {}, prose(text),
+    const mark =
+      state === "done"
+        ? html("span", { class: "number", role: "img", "aria-label": "done" }, "✓")
+        : html("span", "number", `${number + 1}`);
+    return html(
+      "li",
+      { class: state, "aria-current": state === "current" && "step" },
+      mark,
+      html(
+        "div",
+        {},
+        prose(text),
         state !== "later" && command && this.commandButton(node, command, layer),
-        state === "current" && !command && [this.playButton(step), offer && this.rewindOffer(offer)],
-        explanation && prose(explanation, "explanation")));
+        state === "current" &&
+          !command && [this.playButton(step), offer && this.rewindOffer(offer)],
+        explanation && prose(explanation, "explanation"),
+      ),
+    );
   }
 
   playButton({ wait_until: goal, speed, layer }) {
@@ -87,13 +173,25 @@ class Guide {
       if (!this.isPlaying) this.openLayer(layer);
       this.setSpeed(this.isPlaying ? 0 : speed);
     };
-    return html("button", { class: `button play${this.isPlaying ? "" : " primary"}`, onclick },
-      `${this.isPlaying ? "Playing" : "Play"} until ${goal.replaceAll("`", "")}`, this.isPlaying && " (click to pause)");
+    return html(
+      "button",
+      { class: `button play${this.isPlaying ? "" : " primary"}`, onclick },
+      `${this.isPlaying ? "Playing" : "Play"} until ${goal.replaceAll("`", "")}`,
+      this.isPlaying && " (click to pause)",
+    );
   }
 
   rewindOffer({ text, command }) {
-    return html("div", "offer", html("p", { class: "alarm", role: "alert" }, text),
-      html("button", { class: "button", title: command, onclick: () => this.workbench.run(command) }, "Rewind"));
+    return html(
+      "div",
+      "offer",
+      html("p", { class: "alarm", role: "alert" }, text),
+      html(
+        "button",
+        { class: "button", title: command, onclick: () => this.workbench.run(command) },
+        "Rewind",
+      ),
+    );
   }
 
   /** Scroll to the newest explanation, or further if the current step would not be visible. */
@@ -111,19 +209,28 @@ class Guide {
   commandButton(node, command, layer) {
     const title = `Insert this command into the prompt of ${node}`;
     // A line must not break after the dashes of a flag, and a whole join token would fill the panel.
-    const words = command.replace(/(SWMTKN-1-\w{4})[\w-]+/, "$1…").split(/(\s+)/)
+    const words = command
+      .replace(/(SWMTKN-1-\w{4})[\w-]+/, "$1…")
+      .split(/(\s+)/)
       .map((word, n) => (n % 2 ? word : html("span", "word", word)));
     const onclick = () => {
       if (layer) this.openLayer(layer);
       this.workbench.insert(node, command);
     };
-    return html("button", { class: "try", title, onclick }, html("span", "prompt-label", `${node}$ `), words);
+    return html(
+      "button",
+      { class: "try", title, onclick },
+      html("span", "prompt-label", `${node}$ `),
+      words,
+    );
   }
 
   async start(position) {
-    const warning = "A lesson restarts the session: the swarm and its story are discarded, and the lesson may replace files. " +
+    const warning =
+      "A lesson restarts the session: the swarm and its story are discarded, and the lesson may replace files. " +
       "To keep the session, cancel and save it first.";
-    if (await askToConfirm(this.catalogue[position].title, warning, "Start lesson")) await this.choose(position);
+    if (await askToConfirm(this.catalogue[position].title, warning, "Start lesson"))
+      await this.choose(position);
   }
 
   async choose(position) {

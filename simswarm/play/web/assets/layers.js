@@ -19,7 +19,12 @@ class LayerView {
   constructor(view, onChoose) {
     Object.assign(this, { view, onChoose, slots: new Map() });
     this.buttons = Object.keys(LAYERS).map((name) =>
-      html("button", { class: "button", value: name, onclick: () => this.choose(name) }, name[0].toUpperCase() + name.slice(1)));
+      html(
+        "button",
+        { class: "button", value: name, onclick: () => this.choose(name) },
+        name[0].toUpperCase() + name.slice(1),
+      ),
+    );
     setChildren(byId("layers"), this.buttons);
     this.arrows = svg("svg", { class: "messages", role: "list", "aria-label": "messages" });
     this.caption = html("div", "layer-caption");
@@ -58,13 +63,26 @@ class LayerView {
     this.frame = frame;
     const layer = LAYERS[this.name];
     frame.redraw = () => this.draw(this.frame);
-    this.view.sides.style.setProperty("--tracks", layer.countTracks?.(frame) ?? (layer.arrows ? 1 : 0));
-    for (const node of frame.nodes) updateChildren(this.slots.get(node.name), layer.card?.(node, frame));
+    this.view.sides.style.setProperty(
+      "--tracks",
+      layer.countTracks?.(frame) ?? (layer.arrows ? 1 : 0),
+    );
+    for (const node of frame.nodes)
+      updateChildren(this.slots.get(node.name), layer.card?.(node, frame));
     const pause = frame.isLive && frame.update.pause;
-    updateChildren(this.caption, pause && html("p", { class: "pause", role: "status" }, pause), layer.caption?.(frame));
+    updateChildren(
+      this.caption,
+      pause && html("p", { class: "pause", role: "status" }, pause),
+      layer.caption?.(frame),
+    );
     const isShown = (name) => frame.nodes.some((node) => node.name === name);
-    const arrows = (layer.arrows?.(frame) ?? []).filter(({ from, to }) => from !== to && isShown(from) && isShown(to));
-    updateChildren(this.arrows, this.assignTracks(arrows).map(({ arrow, track }) => this.arrow(arrow, track)));
+    const arrows = (layer.arrows?.(frame) ?? []).filter(
+      ({ from, to }) => from !== to && isShown(from) && isShown(to),
+    );
+    updateChildren(
+      this.arrows,
+      this.assignTracks(arrows).map(({ arrow, track }) => this.arrow(arrow, track)),
+    );
   }
 
   /**
@@ -73,35 +91,59 @@ class LayerView {
    */
   arrow({ key, from, to, label, kind = "", isLost = false }, track) {
     const origin = this.arrows.getBoundingClientRect();
-    const [start, end] = [from, to].map((name) => this.view.cards.get(name).getBoundingClientRect());
+    const [start, end] = [from, to].map((name) =>
+      this.view.cards.get(name).getBoundingClientRect(),
+    );
     // A higher track is nearer to the far side of its cards, so that arrows don't cross.
     const inset = (Math.sign(end.left - start.left) || 1) * (2 - track) * TRACK_SPACING;
-    const [x0, x1] = [(start.left + start.right) / 2 + inset - origin.left, (end.left + end.right) / 2 - inset - origin.left];
-    const y = this.view.sides.getBoundingClientRect().top - origin.top - (track + 0.6) * this.trackHeight;
+    const [x0, x1] = [
+      (start.left + start.right) / 2 + inset - origin.left,
+      (end.left + end.right) / 2 - inset - origin.left,
+    ];
+    const y =
+      this.view.sides.getBoundingClientRect().top - origin.top - (track + 0.6) * this.trackHeight;
     const stop = isLost ? x0 + LOST_AT * (x1 - x0) : x1;
     const d = `M${x0} ${start.top - origin.top}V${y}H${stop}${isLost ? "" : `V${end.top - origin.top}`}`;
-    return svg("g", { class: `message ${kind}${isLost ? " lost" : ""}`, "data-key": key, role: "listitem" },
+    return svg(
+      "g",
+      { class: `message ${kind}${isLost ? " lost" : ""}`, "data-key": key, role: "listitem" },
       svg("title", {}, `${from} to ${to}: ${label}${isLost ? " (lost)" : ""}`),
       svg("path", { d }),
-      svg("path", { class: "head", style: { "offset-path": `path("${d}")` }, d: isLost ? "M-4 -4l8 8m0 -8l-8 8" : "M-1 0l-7 -4v8z" }),
-      svg("text", { x: (x0 + stop) / 2, y: y - 3 }, label));
+      svg("path", {
+        class: "head",
+        style: { "offset-path": `path("${d}")` },
+        d: isLost ? "M-4 -4l8 8m0 -8l-8 8" : "M-1 0l-7 -4v8z",
+      }),
+      svg("text", { x: (x0 + stop) / 2, y: y - 3 }, label),
+    );
   }
 
   /** Give each arrow a track above the cards: the lowest one that is free, beginning with the shortest arrow. */
   assignTracks(arrows) {
     const taken = [];
     const spans = arrows.map((arrow) => {
-      const ends = [arrow.from, arrow.to].map((name) => this.view.cards.get(name).getBoundingClientRect().left);
+      const ends = [arrow.from, arrow.to].map(
+        (name) => this.view.cards.get(name).getBoundingClientRect().left,
+      );
       return { arrow, left: Math.min(...ends), right: Math.max(...ends) + (ends[0] === ends[1]) };
     });
     for (const span of spans.toSorted((a, b) => a.right - a.left - (b.right - b.left))) {
       span.track = 0;
-      while (taken.some(({ track, left, right }) => track === span.track && left < span.right && span.left < right)) span.track++;
+      while (
+        taken.some(
+          ({ track, left, right }) =>
+            track === span.track && left < span.right && span.left < right,
+        )
+      )
+        span.track++;
       taken.push(span);
     }
     // The room above the cards is fixed, so that they don't move; many tracks are closer together.
     const room = parseFloat(getComputedStyle(this.view.sides).marginTop);
-    this.trackHeight = Math.min(room / (Math.max(0, ...taken.map(({ track }) => track)) + 1.2), MAX_TRACK_HEIGHT);
+    this.trackHeight = Math.min(
+      room / (Math.max(0, ...taken.map(({ track }) => track)) + 1.2),
+      MAX_TRACK_HEIGHT,
+    );
     return spans;
   }
 }

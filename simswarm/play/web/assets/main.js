@@ -12,7 +12,8 @@ class Divider {
       const { bottom, height } = container.getBoundingClientRect();
       if (element.hasPointerCapture(pointerId)) this.move((100 * (bottom - clientY)) / height);
     };
-    element.onkeydown = ({ key }) => this.move(this.percent + ({ ArrowUp: 5, ArrowDown: -5 }[key] ?? 0));
+    element.onkeydown = ({ key }) =>
+      this.move(this.percent + ({ ArrowUp: 5, ArrowDown: -5 }[key] ?? 0));
   }
 
   /** Resize on behalf of the user, whose choice then stays. */
@@ -22,7 +23,11 @@ class Divider {
   }
 
   resize(percent) {
-    this.percent = clamp(Math.round(percent), Number(this.element.ariaValueMin), Number(this.element.ariaValueMax));
+    this.percent = clamp(
+      Math.round(percent),
+      Number(this.element.ariaValueMin),
+      Number(this.element.ariaValueMax),
+    );
     this.element.setAttribute("aria-valuenow", this.percent);
     this.container.style.setProperty("--workbench", `${this.percent}%`);
   }
@@ -45,8 +50,12 @@ class PlaygroundPage {
     this.cluster = new ClusterPanel({ run, onSeek: () => this.drawToolbar() });
     this.divider = new Divider(byId("divider"), byId("playground"));
     this.runningSpeed = 1; // the speed at which a paused clock resumes
-    setChildren(byId("speeds"), SPEEDS.map((speed) =>
-      html("button", { class: "button", onclick: () => this.setSpeed(speed) }, `${speed}×`)));
+    setChildren(
+      byId("speeds"),
+      SPEEDS.map((speed) =>
+        html("button", { class: "button", onclick: () => this.setSpeed(speed) }, `${speed}×`),
+      ),
+    );
     byId("pause").onclick = () => this.setSpeed(this.state.speed ? 0 : this.runningSpeed);
     byId("step").onclick = () => this.controlClock("step", { layer: this.cluster.layers.name });
     byId("save").onclick = () => run(`sim save ${SAVED_NAME}`);
@@ -85,8 +94,11 @@ class PlaygroundPage {
     this.cluster.update(update);
     this.drawGuide();
     this.drawToolbar();
-    this.showBanner("violations", update.violations.length > 0 &&
-      `An invariant has been violated: ${update.violations.join("; ")}. Save the session to reproduce it.`);
+    this.showBanner(
+      "violations",
+      update.violations.length > 0 &&
+        `An invariant has been violated: ${update.violations.join("; ")}. Save the session to reproduce it.`,
+    );
     if (!previous) this.workbench.restore();
   }
 
@@ -95,7 +107,12 @@ class PlaygroundPage {
     // The suggestion is about the present, but `nodes` are those of the displayed time.
     if (past === null) {
       const [hasServices, hasFaults] = [run.services.length > 0, run.faults.length > 0];
-      this.suggestion = suggestNextStep({ nodes, hasServices, hasFaults, joinCommand: this.workbench.findJoinCommand() });
+      this.suggestion = suggestNextStep({
+        nodes,
+        hasServices,
+        hasFaults,
+        joinCommand: this.workbench.findJoinCommand(),
+      });
     }
     this.guide.update(this.state.lesson, this.suggestion, this.state.speed > 0);
   }
@@ -114,7 +131,9 @@ class PlaygroundPage {
     byId("summary").title = summary;
     setText(byId("pause"), speed ? "Pause" : "Resume");
     byId("pause").classList.toggle("primary", !speed);
-    SPEEDS.forEach((factor, n) => byId("speeds").children[n].setAttribute("aria-pressed", factor === speed));
+    SPEEDS.forEach((factor, n) =>
+      byId("speeds").children[n].setAttribute("aria-pressed", factor === speed),
+    );
     document.body.classList.toggle("looking-back", past !== null);
     byId("past").hidden = past === null || replayed !== null;
     setText(byId("past-text"), `${seconds(now - past)} ago`);
@@ -130,7 +149,8 @@ class PlaygroundPage {
   /** Enable or disable the controls. The output and the editor stay usable, for copying. */
   setConnected(isConnected) {
     document.body.classList.toggle("disconnected", !isConnected);
-    for (const id of ["pace", "layers", "past", "save", "cluster", "guide"]) byId(id).inert = !isConnected;
+    for (const id of ["pace", "layers", "past", "save", "cluster", "guide"])
+      byId(id).inert = !isConnected;
     if (isConnected) this.showBanner("connection", false);
   }
 

@@ -12,10 +12,27 @@ const nameDestination = ({ name, entry, port }) => `${name ?? entry}${port ? `:$
 
 /** Return the stops of a request, each with its node, what happened there, and the label of the hop to it. */
 function listStops(request) {
-  const { source, caller, name, entry, port, service, address, target, answerer, backend, backend_node: backendNode, error, is_lost: isLost } = request;
+  const {
+    source,
+    caller,
+    name,
+    entry,
+    port,
+    service,
+    address,
+    target,
+    answerer,
+    backend,
+    backend_node: backendNode,
+    error,
+    is_lost: isLost,
+  } = request;
   const wanted = name ?? `port ${port}`;
   const stops = [
-    source && { node: source, text: `${caller ?? "curl"} ${port ? "sends to" : "pings"} ${nameDestination(request)}` },
+    source && {
+      node: source,
+      text: `${caller ?? "curl"} ${port ? "sends to" : "pings"} ${nameDestination(request)}`,
+    },
     { node: entry, text: address ? `routes ${wanted} to ${address}` : wanted, hop: `to ${wanted}` },
     target && { node: target, text: answerer ?? address ?? service, hop: `to ${address}` },
     backend && { node: backendNode, text: backend, hop: `to ${backend}` },
@@ -32,25 +49,56 @@ LAYERS.requests = {
 
   card(node, frame) {
     const [request] = listRecentRequests(frame);
-    return request && listStops(request).filter((stop) => stop.node === node.name).map(({ number, text, state = "passed" }) =>
-      html("p", `note stop is-${state}`, html("b", {}, `${number}. `), text));
+    return (
+      request &&
+      listStops(request)
+        .filter((stop) => stop.node === node.name)
+        .map(({ number, text, state = "passed" }) =>
+          html("p", `note stop is-${state}`, html("b", {}, `${number}. `), text),
+        )
+    );
   },
 
   arrows(frame) {
     const [request] = listRecentRequests(frame);
     const stops = request ? listStops(request) : [];
-    return stops.slice(1).map(({ node, number, hop, isLost }, n) =>
-      ({ key: `${request.t} ${number}`, from: stops[n].node, to: node, label: `${number}. ${hop}`, kind: "request", isLost }));
+    return stops.slice(1).map(({ node, number, hop, isLost }, n) => ({
+      key: `${request.t} ${number}`,
+      from: stops[n].node,
+      to: node,
+      label: `${number}. ${hop}`,
+      kind: "request",
+      isLost,
+    }));
   },
 
   caption(frame) {
     const [request, ...earlier] = listRecentRequests(frame);
-    if (!request) return html("p", "muted", "No request yet. Run curl on a published port, or in a container with a service's name.");
+    if (!request)
+      return html(
+        "p",
+        "muted",
+        "No request yet. Run curl on a published port, or in a container with a service's name.",
+      );
     const { t, port, answerer, target, backend, backend_node: backendNode, error, cause } = request;
     const outcome = error
       ? html("span", "alarm", `✕ ${error}${cause ? ` (${cause})` : ""}. `)
       : `✓ ${backend ?? answerer} on ${backendNode ?? target} responded. `;
-    return html("p", {}, html("b", {}, `${port ? "Request" : "Ping"} to ${nameDestination(request)}, ended at ${seconds(t)}: `), outcome,
-      earlier.length > 0 && html("span", "muted", `Before it: ${earlier.map((old) => (old.error ? `✕ ${old.error}` : old.backend ?? old.answerer)).join(", ")}.`));
+    return html(
+      "p",
+      {},
+      html(
+        "b",
+        {},
+        `${port ? "Request" : "Ping"} to ${nameDestination(request)}, ended at ${seconds(t)}: `,
+      ),
+      outcome,
+      earlier.length > 0 &&
+        html(
+          "span",
+          "muted",
+          `Before it: ${earlier.map((old) => (old.error ? `✕ ${old.error}` : (old.backend ?? old.answerer))).join(", ")}.`,
+        ),
+    );
   },
 };

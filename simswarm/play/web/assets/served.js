@@ -15,8 +15,14 @@ async function send(path, body) {
 
 function describeFailure({ status, message }) {
   const texts = new Map([
-    [null, "The server doesn't respond. If simswarm play has ended, start it again and open the URL that it prints."],
-    [UNAUTHORIZED, "The access token is missing or wrong. Open the whole URL that simswarm play printed, including the part after #."],
+    [
+      null,
+      "The server doesn't respond. If simswarm play has ended, start it again and open the URL that it prints.",
+    ],
+    [
+      UNAUTHORIZED,
+      "The access token is missing or wrong. Open the whole URL that simswarm play printed, including the part after #.",
+    ],
   ]);
   return texts.get(status) ?? `The server has refused this page: ${message}.`;
 }
