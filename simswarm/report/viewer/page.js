@@ -217,7 +217,9 @@ const faultsOf = (node) =>
     node.remark,
   ].filter(Boolean);
 
-/** Describe a machine's memory (a `MemoryView` of tracks.py) at the time `now`, if it is declared. */
+/**
+ * Describe a machine's memory (a `MemoryView` of tracks.py) at the time `now`, if it is declared.
+ */
 function memoryAt(memory, now) {
   if (!memory?.[1]) return null;
   const [initial, total, growth, since] = memory;
@@ -282,7 +284,10 @@ class TaskPanel {
     );
   }
 
-  /** Draw a task's steps up to the time `now`, and those that remain then. Without a task, hide the panel. */
+  /**
+   * Draw a task's steps up to the time `now`, and those that remain then. Without a task, hide the
+   * panel.
+   */
   show(paths, task, now) {
     if (this.element.toggleAttribute("hidden", !task)) return;
     const entry = paths.tasks.find(([id]) => id === task.id);
@@ -372,7 +377,8 @@ class RunView {
     this.legend = html("ul", { class: "legend", "aria-label": "legend" });
     this.taskPanel = new TaskPanel(label, () => this.follow(null));
     this.drawn = new WeakMap();
-    this.details = { nodes: new Map(), services: new Map() }; // further texts by name, which a host may set
+    // Further texts by name, which a host may set.
+    this.details = { nodes: new Map(), services: new Map() };
     this.story = html(
       "section",
       { class: "story", tabindex: 0, "aria-label": `${label}story` },
@@ -519,7 +525,9 @@ class RunView {
     this.shown = [now, predict];
   }
 
-  /** Open the panel with the path of a task; with null, close it and return the focus to the task. */
+  /**
+   * Open the panel with the path of a task; with null, close it and return the focus to the task.
+   */
   follow(id) {
     const previous = this.followed?.id;
     this.followed = id && this.tasks.flat().find(([, task]) => task?.id === id)[1];
@@ -530,7 +538,9 @@ class RunView {
     (id ? this.taskPanel.element : (chip ?? this.sides.querySelector(".node")))?.focus();
   }
 
-  /** Draw the managers' election timers (data from play/election_timers.py), and hide all others. */
+  /**
+   * Draw the managers' election timers (data from play/election_timers.py), and hide all others.
+   */
   showTimers(timers) {
     for (const [name, card] of this.cards) {
       const timer = timers.find(({ node }) => node === name);
@@ -624,7 +634,9 @@ class RunView {
     );
   }
 
-  /** Draw a node small, with a symbol for each task. Only texts change, which keeps seeking fast. */
+  /**
+   * Draw a node small, with a symbol for each task. Only texts change, which keeps seeking fast.
+   */
   drawTile(tile, node) {
     if (!markNode(tile, node)) return;
     const groups = [...groupBy(node.tasks.map(taskSymbol).sort().reverse(), String)];
@@ -743,7 +755,9 @@ class RunView {
     if (this.current) reveal(this.story, this.current);
   }
 
-  /** Return the lanes up to the time `until`, on an axis from 0 to `end` with room for `letters`. */
+  /**
+   * Return the lanes up to the time `until`, on an axis from 0 to `end` with room for `letters`.
+   */
   lanes(until, end, letters) {
     const { run } = this;
     until = Math.min(until, run.end);

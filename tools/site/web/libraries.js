@@ -39,7 +39,9 @@ function createBash(pyodide, root, options, names = [], callBuiltin = null) {
   return new Bash({ ...options, customBuiltins, fs: createHostFiles(pyodide, root) });
 }
 
-/** Implement bashkit's `HostFileSystem`. It has no symbolic links, which could lead out of `root`. */
+/**
+ * Implement bashkit's `HostFileSystem`. It has no symbolic links, which could lead out of `root`.
+ */
 function createHostFiles({ FS, PATH, ERRNO_CODES }, root) {
   const list = (path) => FS.readdir(path).filter((name) => name !== "." && name !== "..");
   function stat(path) {

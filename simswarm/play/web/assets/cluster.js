@@ -6,7 +6,9 @@ const AXIS_STEP_MS = 30_000; // the axis grows in steps, so that it doesn't move
 const quoteForShell = (word) =>
   /^[\w.,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
-/** Return the sides of a partition as lists of nodes, beginning with the side that is cut off least. */
+/**
+ * Return the sides of a partition as lists of nodes, beginning with the side that is cut off least.
+ */
 function rankSides(nodes) {
   return [...groupBy(nodes, (node) => node.side).values()].sort(
     (a, b) => countCuts(a) - countCuts(b),
@@ -15,7 +17,9 @@ function rankSides(nodes) {
 
 const countCuts = (side) => Math.min(...side.map((node) => node.cuts));
 
-/** Return the command that undoes a node's cut and leaves the other cuts, or null if it has none. */
+/**
+ * Return the command that undoes a node's cut and leaves the other cuts, or null if it has none.
+ */
 function findHealCommand(node, nodes) {
   if (!node.side) return node.links ? `sim heal ${quoteForShell(node.name)}` : null;
   const sides = rankSides(nodes);
@@ -44,7 +48,10 @@ function listFaultActions(node, nodes) {
   ].filter(Boolean);
 }
 
-/** Return the addresses and labels of the nodes, and the ports and networks of the services, as texts by name. */
+/**
+ * Return the addresses and labels of the nodes, and the ports and networks of the services, as
+ * texts by name.
+ */
 function describeDetails({ nodes = [], services = [] }) {
   const describePort = ([published, target, protocol, mode]) =>
     `${mode === "host" ? "host " : ""}port ${published || "*"}→${target}${protocol === "tcp" ? "" : `/${protocol}`}`;
@@ -67,7 +74,10 @@ function describeDetails({ nodes = [], services = [] }) {
 }
 
 class ClusterPanel {
-  /** `run(command)` runs a button's command, and `onSeek()` is called when `past` or the layer has changed. */
+  /**
+   * `run(command)` runs a button's command, and `onSeek()` is called when `past` or the layer has
+   * changed.
+   */
   constructor({ run, onSeek }) {
     Object.assign(this, { runCommand: run, onSeek, actions: new Map(), now: 0 });
     this.past = null; // the time at which the user is looking back, or null if the view is live
@@ -103,7 +113,9 @@ class ClusterPanel {
     this.onSeek();
   }
 
-  /** Step by seconds. The browser's own step is a share of the axis, and may not leave the present. */
+  /**
+   * Step by seconds. The browser's own step is a share of the axis, and may not leave the present.
+   */
   onSliderKey(event) {
     const step = { ArrowLeft: -1000, ArrowDown: -1000, ArrowRight: 1000, ArrowUp: 1000 }[event.key];
     if (!step) return;
@@ -113,7 +125,8 @@ class ClusterPanel {
 
   draw() {
     const isLive = this.past === null;
-    this.view.details = describeDetails(isLive ? this.state : {}); // they are known only for the present
+    // The details are known only for the present.
+    this.view.details = describeDetails(isLive ? this.state : {});
     this.view.show(this.past ?? this.now);
     this.view.showTimers(isLive ? this.timers : []);
     this.timeline.show(this.past ?? this.now);

@@ -12,7 +12,8 @@ class Screen {
   constructor(name) {
     this.element = html("div", { role: "log", "aria-label": `output of ${name}` });
     this.openLine = null; // the last line, if it has no newline yet
-    this.join = null; // the newest `docker swarm join` command in the output, and its entry's number
+    // The newest `docker swarm join` command in the output, and its entry's number.
+    this.join = null;
   }
 
   add(entries) {
@@ -258,12 +259,16 @@ class Workbench {
     addEventListener("pagehide", () => this.selected && this.store());
   }
 
-  /** Send text to the prompt, and Ctrl-C to Stop unless it copies, wherever the focus is. A console handles its own keys. */
+  /**
+   * Send text to the prompt, and Ctrl-C to Stop unless it copies, wherever the focus is. A console
+   * handles its own keys.
+   */
   onPageKey({ key, ctrlKey, metaKey, altKey, target }) {
     if (target.closest(".console")) return;
     if (ctrlKey && key === "c" && !byId("stop").hidden && !String(getSelection()))
       byId("stop").click();
-    const isText = /^\S$/u.test(key) && !(ctrlKey || metaKey || altKey); // A space presses the focused button.
+    // A space presses the focused button.
+    const isText = /^\S$/u.test(key) && !(ctrlKey || metaKey || altKey);
     const isEditing = target.closest("textarea, input:not([type=range]), dialog");
     if (isText && !isEditing && this.selected === this.console) this.console.focus();
   }

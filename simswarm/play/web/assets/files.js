@@ -5,7 +5,8 @@ const HOME = "/root/";
 const SAVE_DELAY_MS = 300;
 const REFRESH_MS = 1000;
 const CHANGED_MEANWHILE = 412;
-const MAX_UPLOAD_BYTES = 6_000_000; // in base64, this just fits into the server's limit for a request
+// In base64, this just fits into the server's limit for a request.
+const MAX_UPLOAD_BYTES = 6_000_000;
 
 const shortPath = (path) => (path.startsWith(HOME) ? path.slice(HOME.length) : path);
 
@@ -148,7 +149,9 @@ class FilesPanel {
     );
   }
 
-  /** Open a file, which may not exist yet. Resolve to true unless that has failed or been declined. */
+  /**
+   * Open a file, which may not exist yet. Resolve to true unless that has failed or been declined.
+   */
   async open(path) {
     this.isOpening = true;
     const mayLeave =
@@ -183,7 +186,8 @@ class FilesPanel {
     const caret = path === this.path ? editor.selectionStart : text.length;
     editor.value = text;
     editor.setSelectionRange(caret, caret);
-    Object.assign(this, { path, hash, savedText: editor.value }); // the editor normalizes line endings
+    // The editor normalizes line endings.
+    Object.assign(this, { path, hash, savedText: editor.value });
     editor.hidden = false;
     this.placeholder.hidden = this.conflict.hidden = true;
     setText(this.title, shortPath(path));
@@ -233,7 +237,9 @@ class FilesPanel {
     return true;
   }
 
-  /** Write a file that still has `baseHash`, or any file if that is null. Resolve to the new hash. */
+  /**
+   * Write a file that still has `baseHash`, or any file if that is null. Resolve to the new hash.
+   */
   async write(path, bytes, baseHash) {
     const hash = await this.connection.act("files/write", {
       path,

@@ -1,5 +1,5 @@
-// The gossip layer: what each node believes about the others (data from network_history.py), and one probe at a
-// time (data from gossip_history.py).
+// The gossip layer: what each node believes about the others (data from network_history.py), and
+// one probe at a time (data from gossip_history.py).
 
 const MAX_PEERS = 4; // more nodes in one state are counted, not named
 const PROBE_MS = 900; // the real time for which a probe is shown while the clock runs
@@ -23,7 +23,10 @@ function listBeliefs({ run, t }) {
 
 const isIndirect = ({ messages }) => messages.some(({ kind }) => kind === "ping-request");
 
-/** Return the direct messages of a probe and those of one relay, preferably one whose ack has arrived. */
+/**
+ * Return the direct messages of a probe and those of one relay, preferably one whose ack has
+ * arrived.
+ */
 function selectMessages({ prober, target, messages }) {
   const findRelay = (message) =>
     [message.source, message.target].find((name) => name !== prober && name !== target);
@@ -51,7 +54,10 @@ function describeProbe({ prober, target, messages }) {
 LAYERS.gossip = {
   shown: { probe: null, since: 0 },
 
-  /** Return the probe to draw. While the clock runs, one stays long enough to be read, unless an indirect one follows. */
+  /**
+   * Return the probe to draw. While the clock runs, one stays long enough to be read, unless an
+   * indirect one follows.
+   */
   chooseProbe({ update: { probe, speed }, isLive }) {
     const { probe: old, since } = this.shown;
     if (probe?.number === old?.number) this.shown = { probe, since };

@@ -52,7 +52,10 @@ function suggestNextStep({ nodes, hasServices, hasFaults, joinCommand }) {
 }
 
 class Guide {
-  /** A lesson's step calls `openLayer(name)` when the student starts it, and `setSpeed(factor)` to wait. */
+  /**
+   * A lesson's step calls `openLayer(name)` when the student starts it, and `setSpeed(factor)` to
+   * wait.
+   */
   constructor(connection, workbench, { openLayer, setSpeed }) {
     Object.assign(this, {
       connection,
@@ -208,7 +211,8 @@ class Guide {
 
   commandButton(node, command, layer) {
     const title = `Insert this command into the prompt of ${node}`;
-    // A line must not break after the dashes of a flag, and a whole join token would fill the panel.
+    // A line must not break after the dashes of a flag, and a whole join token would fill the
+    // panel.
     const words = command
       .replace(/(SWMTKN-1-\w{4})[\w-]+/, "$1…")
       .split(/(\s+)/)

@@ -1,4 +1,5 @@
-// The layers that show how the swarm works, one at a time: on the cards, and as arrows between them.
+// The layers that show how the swarm works, one at a time: on the cards, and as arrows between
+// them.
 
 /**
  * The layers by name. A layer's script registers an object with any of these methods. Their `frame`
@@ -7,15 +8,20 @@
  *
  * - `card(node, frame)` returns the elements for a node's card.
  * - `arrows(frame)` returns the messages between the cards; see `LayerView.arrow`.
- * - `countTracks(frame)` returns the number of arrows above each other that need room; by default 1.
+ * - `countTracks(frame)` returns the number of arrows above each other that need room; by default
+ *   1.
  * - `caption(frame)` returns the elements for the line below the cards, such as a legend.
  */
 const LAYERS = { tasks: {}, raft: {}, gossip: {}, requests: {}, trust: {} };
 const LOST_AT = 0.85; // the share of its way after which a lost message ends
-const [TRACK_SPACING, MAX_TRACK_HEIGHT] = [9, 22]; // of arrows beside and above each other, in pixels
+// The distances of arrows beside and above each other, in pixels.
+const [TRACK_SPACING, MAX_TRACK_HEIGHT] = [9, 22];
 
 class LayerView {
-  /** `view` is the `RunView` whose cards are drawn on, and `onChoose()` is called when `name` has changed. */
+  /**
+   * `view` is the `RunView` whose cards are drawn on, and `onChoose()` is called when `name` has
+   * changed.
+   */
   constructor(view, onChoose) {
     Object.assign(this, { view, onChoose, slots: new Map() });
     this.buttons = Object.keys(LAYERS).map((name) =>
@@ -44,8 +50,8 @@ class LayerView {
   }
 
   /**
-   * Switch to the layer of the step that has just been done, so that its result stays in view while the
-   * student reads on. The guide opens the next step's layer when the student starts that step.
+   * Switch to the layer of the step that has just been done, so that its result stays in view while
+   * the student reads on. The guide opens the next step's layer when the student starts that step.
    */
   followLesson(lesson) {
     const step = lesson && `${lesson.position} ${lesson.done}`;
@@ -86,8 +92,9 @@ class LayerView {
   }
 
   /**
-   * Draw a message from the card of the node `from` to that of `to`, with a short `label`. `kind` is a
-   * CSS class. If it `isLost`, it ends in a cross. An arrow with a new `key` travels along its way.
+   * Draw a message from the card of the node `from` to that of `to`, with a short `label`. `kind`
+   * is a CSS class. If it `isLost`, it ends in a cross. An arrow with a new `key` travels along its
+   * way.
    */
   arrow({ key, from, to, label, kind = "", isLost = false }, track) {
     const origin = this.arrows.getBoundingClientRect();
@@ -118,7 +125,10 @@ class LayerView {
     );
   }
 
-  /** Give each arrow a track above the cards: the lowest one that is free, beginning with the shortest arrow. */
+  /**
+   * Give each arrow a track above the cards: the lowest one that is free, beginning with the
+   * shortest arrow.
+   */
   assignTracks(arrows) {
     const taken = [];
     const spans = arrows.map((arrow) => {

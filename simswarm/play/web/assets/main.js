@@ -41,7 +41,8 @@ class PlaygroundPage {
       onUpdate: (update) => this.update(update),
       onFailure: (error) => this.showFailure(error),
     });
-    this.workbench = new Workbench(this.connection, () => this.cluster.lookAt(null)); // commands act on the present
+    // Commands act on the present.
+    this.workbench = new Workbench(this.connection, () => this.cluster.lookAt(null));
     this.guide = new Guide(this.connection, this.workbench, {
       openLayer: (name) => this.cluster.layers.choose(name),
       setSpeed: (speed) => this.setSpeed(speed),

@@ -5,8 +5,8 @@ const STILL_MS = 1100; // older messages are not in a still picture; heartbeats 
 const [LOG_COLUMNS, NARROW_LOG_COLUMNS] = [8, 5];
 
 /**
- * Return the indexes that every card shows, beginning with the most important one. They lead back from
- * the end of each log in turn, so that the place where a lagging log differs stays in view.
+ * Return the indexes that every card shows, beginning with the most important one. They lead back
+ * from the end of each log in turn, so that the place where a lagging log differs stays in view.
  */
 function chooseIndexes(members) {
   const ends = Object.values(members)
@@ -134,7 +134,8 @@ class RaftLayer {
     );
     return [...links].flatMap(([link, messages]) => {
       const message = isStill ? messages.at(-1) : this.takeTurn(link, messages);
-      if (isStill && isLive) this.shown.set(link, { message, since: 0 }); // the turns continue from here
+      // The turns continue from here.
+      if (isStill && isLive) this.shown.set(link, { message, since: 0 });
       if (isStill && message.age > STILL_MS) return [];
       const { number: key, source: from, target: to, label, kind, fate } = message;
       if (kind === "heartbeat" && nodes.find(({ name }) => name === from)?.role !== "leader")
@@ -160,7 +161,8 @@ class RaftLayer {
     if (next && performance.now() - current.since >= SHOWN_MS)
       this.shown.set(link, { message: next, since: performance.now() });
     const { message } = this.shown.get(link);
-    return messages.find(({ number }) => number === message.number) ?? message; // its fate may have changed
+    // The message's fate may have changed.
+    return messages.find(({ number }) => number === message.number) ?? message;
   }
 }
 

@@ -10,7 +10,10 @@ function listRecentRequests({ run, t }) {
 
 const nameDestination = ({ name, entry, port }) => `${name ?? entry}${port ? `:${port}` : ""}`;
 
-/** Return the stops of a request, each with its node, what happened there, and the label of the hop to it. */
+/**
+ * Return the stops of a request, each with its node, what happened there, and the label of the hop
+ * to it.
+ */
 function listStops(request) {
   const {
     source,

@@ -1,4 +1,5 @@
-// The trust layer: the certificates, keys and secrets that each node holds (data from trust_history.py).
+// The trust layer: the certificates, keys and secrets that each node holds (data from
+// trust_history.py).
 
 const MAX_SECRETS = 2; // more secrets in one place share a line
 
