@@ -1,7 +1,7 @@
 """Renders a run as a self-contained HTML file that needs no server and no network access.
 
     trace ──> tracks.py, faults.py, calls.py ──> run_data.py ──> swarm.py ──┐
-    trace ──> raft_trace.py ──┐                                             ├──> page.py, .js, .css
+    trace ──> raft_trace.py ──┐                                             ├──> page.py, assets/
     the lab's nodes ──────────┴──> steps.py ──> protocol.py ────────────────┘
 
 `path_data.py` adds the paths of the tasks (`report/task_path/`) to the data of a run, and

@@ -3,7 +3,7 @@
 Clients are in the first column, and a service is to the right of all its callers. An edge that
 passes through a column gets its own row there, so that it crosses no box.
 
-Calls are inferred in `scenario/programs/inference.py` and drawn in `page.js`.
+Calls are inferred in `scenario/programs/inference.py` and drawn in `assets/call_graph.js`.
 """
 
 from __future__ import annotations

@@ -21,7 +21,17 @@ from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
 
-_ASSET_DIRECTORY = Path(__file__).parent
+_ASSET_DIRECTORY = Path(__file__).parent / "assets"
+_SCRIPTS = (
+    "dom.js",
+    "cards.js",
+    "run_view.js",
+    "call_graph.js",
+    "timeline.js",
+    "swarm_page.js",
+    "raft_page.js",
+    "main.js",
+)
 _SYMBOLS = """\
 <svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
  markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
@@ -120,7 +130,7 @@ def build_host_page(
 <body>
 {body}
 {_SYMBOLS}
-<script>{_read_asset("page.js")}</script>
+<script>{_build_script()}</script>
 <script>{script}</script>
 </body>
 </html>
@@ -137,7 +147,7 @@ def make_page(
     `data` is embedded for the page's JavaScript. The `plain` lines are shown if JavaScript is
     disabled.
     """
-    script = _read_asset("page.js")
+    script = _build_script()
     style = _read_asset("page.css")
     policy = build_content_security_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
@@ -173,13 +183,18 @@ def build_content_security_policy(
     script: str = "", style: str = "", script_sources: Sequence[str] = ()
 ) -> str:
     """Return a content security policy for the viewer, plus optional extra scripts and a style."""
-    hashes = map(_compute_csp_hash, filter(None, (_read_asset("page.js"), script)))
+    hashes = map(_compute_csp_hash, filter(None, (_build_script(), script)))
     scripts = " ".join([*hashes, *script_sources])
     styles = " ".join(map(_compute_csp_hash, filter(None, (_read_asset("page.css"), style))))
     return (
         f"default-src 'none'; script-src {scripts}; style-src {styles}; "
         "base-uri 'none'; form-action 'none'"
     )
+
+
+def _build_script() -> str:
+    """Concatenate the viewer's scripts, which share the global scope."""
+    return "\n".join(['"use strict";', *map(_read_asset, _SCRIPTS)])
 
 
 def _read_asset(name: str) -> str:

@@ -1,5 +1,5 @@
 // Talks to the server (app.py; the messages are in messages.py), and has the page's dialogs.
-// These scripts run after the viewer's page.js, and use its helpers such as `html`.
+// These scripts run after the viewer's scripts, and use their helpers such as `html`.
 // Text from the server only ever becomes a text node or an attribute's value.
 
 const POLL_MS = 250;

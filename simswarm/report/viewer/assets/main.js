@@ -1,0 +1,6 @@
+// Starts the page that the embedded data names. A host page has no such data.
+
+if (document.getElementById("data")) {
+  const data = JSON.parse(document.getElementById("data").textContent);
+  new (data.page === "swarm" ? SwarmPage : ProtocolPage)(data);
+}

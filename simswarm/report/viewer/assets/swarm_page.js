@@ -1,0 +1,151 @@
+// The page that plays one run, or two side by side (data from swarm.py). Times are in milliseconds.
+
+const PLAY_TICKS = 600; // a whole run plays in this many ticks
+const TICK_MS = 50;
+
+/** The command that repeats a run, but crashes a chosen node at the selected time. */
+class WhatIf {
+  constructor(command, run) {
+    this.command = command;
+    // Other names would need quoting for the shell.
+    this.names = run.nodes.map(([name]) => name).filter((name) => /^[\w.-]+$/.test(name));
+    this.node = html(
+      "select",
+      { "aria-label": "node to crash", onchange: () => this.show(this.now) },
+      this.names.map((name) => html("option", {}, name)),
+    );
+    this.text = html("code");
+    this.button = html("button", { onclick: () => this.copy() });
+    this.element = html(
+      "div",
+      "what-if",
+      html("span", {}, "Crash ", this.node, " now:"),
+      this.text,
+      this.button,
+    );
+  }
+
+  select(name) {
+    if (this.names.includes(name)) this.node.value = name;
+    this.show(this.now);
+  }
+
+  show(now) {
+    this.now = now;
+    updateChildren(
+      this.text,
+      `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`,
+    );
+    updateChildren(this.button, "Copy");
+  }
+
+  async copy() {
+    getSelection().selectAllChildren(this.text);
+    try {
+      await navigator.clipboard.writeText(this.text.textContent);
+      updateChildren(this.button, "Copied");
+    } catch {
+      // A page in a notebook's frame has no clipboard, but the user can copy the selection.
+      updateChildren(this.button, "Selected");
+    }
+  }
+}
+
+class SwarmPage {
+  constructor({ runs, parting, opening, predict, command }) {
+    const pair = runs.length > 1;
+    const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
+    const seek = (t) => this.seek(t);
+    const events = runs.flatMap((run) => run.story).sort((a, b) => a[0] - b[0]);
+    this.whatIf = command && new WhatIf(command, runs[0]);
+    this.views = runs.map((run, n) => {
+      const view = new RunView({
+        seek,
+        select: (name) => this.whatIf?.select(name),
+        label: pair ? `${"AB"[n]} ` : "",
+        parting,
+      });
+      view.update(run);
+      return view;
+    });
+    if (this.whatIf) this.views[0].stage.append(this.whatIf.element);
+    this.buttons = commands([
+      [" ", "Play", () => this.play(!this.timer)],
+      ["ArrowLeft", "Previous event", () => seek(events[lastUpTo(events, this.now - 1)]?.[0] ?? 0)],
+      ["ArrowRight", "Next event", () => seek(events[lastUpTo(events, this.now) + 1]?.[0] ?? end)],
+      [",", "−1 s", () => seek(this.now - 1000)],
+      [".", "+1 s", () => seek(this.now + 1000)],
+      ["Home", "Start", () => seek(0)],
+      ["End", "End", () => seek(end)],
+      ["h", "Hide later events", () => this.seek(this.now, !this.predict)],
+      parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
+    ]);
+    this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
+    const legend =
+      runs.some((run) => run.healthy.length) &&
+      html(
+        "p",
+        "lane-legend muted",
+        "Containers:",
+        ["healthy", "missing", "surplus"].map((kind) => html("span", kind, kind)),
+      );
+    document.body.append(
+      html(
+        "main",
+        pair ? "pair" : "",
+        this.views.map((view) => view.element),
+      ),
+      html(
+        "footer",
+        "playback",
+        this.timeline.element,
+        html(
+          "div",
+          "controls",
+          [...this.buttons.values()],
+          pair && parting === null && "The two traces are equal.",
+          legend,
+        ),
+      ),
+    );
+    this.play(false);
+    followLinks((link) => {
+      const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
+      if (Number.isFinite(t)) this.show(t, link.has("predict"));
+      else if (link.has("predict")) this.show(0, true);
+      else this.show(opening, predict);
+    });
+  }
+
+  show(t, predict = this.predict) {
+    const now = (this.now = clamp(Math.round(t), 0, this.end));
+    if (predict || predict !== this.predict) this.timeline.draw(this.end, predict ? now : this.end);
+    this.predict = predict;
+    document.body.classList.toggle("predict", predict);
+    this.buttons.get("h").setAttribute("aria-pressed", predict);
+    this.timeline.show(now);
+    this.whatIf?.show(now);
+    for (const view of this.views) view.show(now, predict);
+  }
+
+  /** Show the state at a point in time, and store that time in the URL. */
+  seek(t, predict = this.predict) {
+    this.show(t, predict);
+    setAddress(`#t=${this.now / 1000}${predict ? "&predict" : ""}`);
+  }
+
+  play(playing) {
+    if (this.timer) this.seek(this.now);
+    if (playing && this.now >= this.end) this.show(0);
+    clearInterval(this.timer);
+    this.timer =
+      playing &&
+      setInterval(() => {
+        this.show(this.now + Math.max(TICK_MS, this.end / PLAY_TICKS));
+        if (this.now >= this.end) this.play(false);
+      }, TICK_MS);
+    this.buttons.get(" ").setAttribute("aria-pressed", playing);
+    for (const { moment } of this.views)
+      moment.setAttribute("aria-live", playing ? "off" : "polite");
+  }
+}
