@@ -23,7 +23,8 @@ TESTS.testing  := tests/testing
 TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
 SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 
-.PHONY: always demo play test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
+.PHONY: always demo play test test-quick test-long determinism soak lint lint-js format-js \
+  docs coverage mutation fuzz bench \
   site figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
@@ -72,6 +73,14 @@ lint: $(VENV)/.test
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
+
+# These targets need Node.js, so only the longer suite checks the format of the JavaScript.
+BIOME := npx --yes --ignore-scripts @biomejs/biome@2.2.4
+lint-js:
+	$(BIOME) format simswarm tools
+
+format-js:
+	$(BIOME) format --write simswarm tools
 
 # Regenerate the pictures and the command reference, then build the site and its gallery in build/site.
 docs: $(VENV)/.test
