@@ -10,10 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_failure
-from simswarm.cli.state import (
-    split_message,
-    warn,
-)
+from simswarm.cli.state import split_message, warn
 from simswarm.cli.strategy import apply_strategy_option
 
 if TYPE_CHECKING:

@@ -8,13 +8,8 @@ from typing import Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import (
-    InvalidUsage,
-)
-from simswarm.cli.variables import (
-    build_variable_overrides,
-    redact_secret_options,
-)
+from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.variables import build_variable_overrides, redact_secret_options
 from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
 
