@@ -42,7 +42,6 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from tests.digests import (
     HINT,
-    ROOT,
     STORY_HINT,
     Result,
     describe_changes,
@@ -51,6 +50,7 @@ from tests.digests import (
     read_baseline,
     shipped,
 )
+from tests.paths import ROOT
 
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))

@@ -26,8 +26,8 @@ from simswarm.report.story import Line
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.model_version import MODEL_VERSION
+from tests.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[1]
 PINNED = ROOT / "tests" / "digests.json"
 STORIES = ROOT / "tests" / "stories"
 STORY_HINT = "If the new story is right, run `python -m tests.digests --update`."

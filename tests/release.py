@@ -21,8 +21,8 @@ from tempfile import TemporaryDirectory, mkdtemp
 
 from simswarm.swarm.base.model_version import MODEL_VERSION
 from tests.meta.installation import check_commands, check_public_names, check_with_pytest, run
+from tests.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[1]
 UV = [sys.executable, "-m", "uv", "--quiet"]
 PRINT_VERSION = "import sys; print(*sys.version_info[:2], sep='.')"
 PRINT_DIGEST = "import simswarm; print(simswarm.run('web.yaml', seed=7).digest)"

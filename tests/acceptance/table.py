@@ -14,7 +14,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-TESTS = Path(__file__).resolve().parents[1]
+from tests.paths import ROOT
+
+TESTS = ROOT / "tests"
 TABLE = TESTS / "acceptance.md"
 LISTS = Path(__file__).with_name("rows")
 

@@ -17,6 +17,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.cli.exits import BUG
 from simswarm.swarm.base.errors import ScenarioError
+from tests.paths import DATA
 from tools.recordings import read_recording
 
 SCENARIO = """\
@@ -27,7 +28,7 @@ stack: {services: {web: {image: nginx, deploy: {replicas: 2}}}}
 events: [{id: crash, at: 10s, crash: w1}]
 expect: [{converged: {within: 14s}}]
 """
-RECORDING = Path(__file__).parents[1] / "data/recordings/c-worker-crash.jsonl.gz"
+RECORDING = DATA / "recordings/c-worker-crash.jsonl.gz"
 FAST = settings(
     max_examples=25,
     deadline=None,

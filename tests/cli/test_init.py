@@ -11,8 +11,9 @@ import yaml
 import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import check, load_scenario
+from tests.paths import DATA
 
-SHOP = Path(__file__).resolve().parents[1] / "data" / "shop-behind-traefik.yml"
+SHOP = DATA / "shop-behind-traefik.yml"
 OWN_STACKS = SHOP.parent / "own-stacks"
 SCENARIO = Path("scenario.yaml")
 WITH_VARIABLES = """\

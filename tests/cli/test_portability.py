@@ -17,8 +17,7 @@ from simswarm.cli.options import build_rerun_arguments
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.show import format_run_command
 from simswarm.extras import install_command
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.paths import ROOT
 
 
 @pytest.fixture

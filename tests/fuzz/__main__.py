@@ -22,10 +22,12 @@ from typing import Any
 
 import atheris
 
+from tests.paths import ROOT
+
 with atheris.instrument_imports(include=["simswarm"]):
     from tests.fuzz.targets import TARGETS, control
 
-FOLDER = Path(__file__).resolve().parents[2] / ".fuzz"
+FOLDER = ROOT / ".fuzz"
 LONGEST_INPUT = 4096
 MOST_DIGITS = 640
 """Python reads no number of more than 4,300 digits. So few are within reach of a fuzzer."""

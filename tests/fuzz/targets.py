@@ -20,11 +20,10 @@ from simswarm.swarm.wire.control import CreateService, Request, UpdateService
 from tests.docker.client.context import FixedContext
 from tests.fuzz.drawing import Bytes, Drawing
 from tests.fuzz.leader import Leader
-from tests.scenario.places import ROOT
+from tests.paths import DATA, ROOT
 from tests.scenario.test_any_input import judge
 from tests.swarm.wire.values import members
 
-DATA = ROOT / "tests/data"
 WORDS = (
     *("", "web", "nginx", "id-m1", "id-w1", "cluster", "overlay", "10.1.0.0/24", "10.1.0.1"),
     *("node.labels.a", "node.labels.a==b", "node.role!=manager", "node.ip==10.0.0.0/8"),

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.fuzz.targets import TARGETS
-from tests.scenario.places import ROOT
+from tests.paths import ROOT
 
 PLANTED = """
 import sys

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -13,8 +12,9 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import play
 from simswarm.hunt.raft.states import PROBES
 from tests.hunt.fault_kinds import FAULT_KINDS
+from tests.paths import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs/contributing/hunted-members.md"
+PAGE = ROOT / "docs/contributing/hunted-members.md"
 
 
 def named() -> set[str]:

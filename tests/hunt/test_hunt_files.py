@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -35,6 +34,7 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.base.values import replace
+from tests.paths import ROOT
 
 HEAD = (
     "simswarm: 1\n"
@@ -120,7 +120,7 @@ def test_every_kind_of_fault_is_written_as_an_event():
 
 
 def documented_events() -> list[str]:
-    page = (Path(simswarm.__file__).parents[1] / "docs/how-to/hunting.md").read_text()
+    page = (ROOT / "docs/how-to/hunting.md").read_text()
     table = page.split("## Faults as events")[1].split("\n## ")[0]
     return [line.split("`")[1] for line in table.splitlines() if line.startswith("| `")]
 
@@ -294,7 +294,7 @@ def test_a_fresh_process_with_another_hash_seed_gives_the_same_run():
 
 
 def test_the_file_in_the_docs_shows_what_it_says():
-    page = Path(simswarm.__file__).parents[1] / "docs/how-to/hunting.md"
+    page = ROOT / "docs/how-to/hunting.md"
     text = page.read_text().split("# r02.yaml\n")[1].split("```")[0]
     run = simswarm.run(text)
     assert run.outcome.invariant == read(text).violated

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -33,8 +31,8 @@ from simswarm.scenario.loading.write import (
 )
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND
+from tests.paths import ROOT
 
-ROOT = Path(simswarm.__file__).resolve().parents[1]
 TWO = """\
 simswarm: 1
 name: two

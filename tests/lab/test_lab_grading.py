@@ -30,10 +30,11 @@ from simswarm.lab.grading.software import find_visible_paths
 from simswarm.lab.grading.stages import Stage, read_stages
 from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
+from tests.paths import ROOT
 from tools.benchmarks import lab_raft
 from tools.benchmarks.lab_mistakes import SOURCE, source_with
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = ROOT / "docs"
 PAGES = (DOCS / "how-to/lab.md").read_text() + (DOCS / "reference/lab.md").read_text()
 ONE = lab.Plan(members=1, fault_phase=100)
 SERVICE = """

@@ -11,8 +11,7 @@ from pathlib import Path
 import yaml
 
 from tests.conftest import REAL_TIME_TESTS
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.paths import ROOT
 
 
 def make(*arguments: str) -> str:

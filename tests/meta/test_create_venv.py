@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-SCRIPT = Path(__file__).parents[2] / "tools" / "create_venv.sh"
+from tests.paths import ROOT
+
+SCRIPT = ROOT / "tools" / "create_venv.sh"
 FAKE_PYTHON = """#!/bin/sh
 case $1 in
   --version) echo {version} ;;

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 import tomllib
-from pathlib import Path
 
 import pytest
 
 from simswarm.extras import EXTRAS
+from tests.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 LOCK_LINE = re.compile(r"[\w.-]+==[\w.+!]+( ; [^@:]+)? \\|    --hash=sha256:[0-9a-f]{64}( \\)?")
 
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ast
 import re
-from pathlib import Path
 
 import pytest
 
-PACKAGE = Path(__file__).parents[2] / "simswarm"
+from tests.paths import ROOT
+
+PACKAGE = ROOT / "simswarm"
 
 WRITING_METHODS = {
     *("write_text", "write_bytes", "touch", "mkdir", "unlink", "rmdir", "rename", "chmod"),

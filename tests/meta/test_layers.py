@@ -11,8 +11,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import COMMANDS
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.paths import ROOT
 
 
 def lint(folder: Path) -> subprocess.CompletedProcess[str]:

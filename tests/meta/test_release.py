@@ -8,7 +8,8 @@ import tomllib
 
 from hatchling.builders.sdist import SdistBuilder
 
-from tests.release import ROOT, find_interpreter, find_untracked_files, read_version_range
+from tests.paths import ROOT
+from tests.release import find_interpreter, find_untracked_files, read_version_range
 
 
 def test_the_oldest_checked_python_is_the_oldest_that_can_install_the_package():

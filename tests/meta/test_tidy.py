@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.meta.tidy import DETERMINISTIC, problems
+from tests.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "simswarm"
 
 

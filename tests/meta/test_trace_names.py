@@ -10,13 +10,12 @@ import ast
 import re
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
-from pathlib import Path
 
 import pytest
 
 from simswarm.swarm.base.trace_schema import ALL_FIELDS, FIELDS
+from tests.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 USES_TRACE = re.compile(
     r'TraceRecord|observe\(\s*(\S+,\s*)?f?"|Observed\(|recorder\.record\(|_record\("'
     r'|record_kinds|trace\.records|world\.trace|(record|one)\["kind"\]'

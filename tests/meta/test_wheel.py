@@ -24,8 +24,7 @@ from tests.meta.installation import (
     check_with_pytest,
     run,
 )
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.paths import ROOT
 
 
 def test_the_wheel_excludes_the_development_tools():

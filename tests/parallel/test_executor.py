@@ -25,9 +25,8 @@ from simswarm.parallel.executor import Workers, describe_version, get_job_result
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.errors import FailedPrecondition
+from tests.paths import ROOT
 from tests.strategy_files import SCENARIO
-
-ROOT = Path(simswarm.__file__).resolve().parents[1]
 
 
 class Cluster:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import ROOT
 from tests.play.scripts import SWARM, run_script
 
 INIT = "docker swarm init\n"
@@ -191,7 +192,7 @@ def test_docker_reads_no_real_file_or_variable_and_opens_no_connection(tmp_path:
         [sys.executable, "-c", _AUDITED_RUN],
         input="\n".join(lines),
         env={**os.environ, "REAL_VARIABLE": "LEAKED"},
-        cwd=Path(__file__).parents[2],
+        cwd=ROOT,
         capture_output=True,
         text=True,
         check=True,

@@ -11,9 +11,10 @@ import pytest
 import simswarm
 from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons
 from simswarm.swarm.raft.log import Log
+from tests.paths import ROOT
 from tests.play.student import take_lesson
 
-DOCS = Path(__file__).parents[2] / "docs" / "how-to"
+DOCS = ROOT / "docs" / "how-to"
 LESSONS = load_shipped_lessons()
 each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=[lesson.name for lesson in LESSONS])
 

@@ -28,7 +28,7 @@ from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.wire.control import ListNodes
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.world import SimulatedWorld
-from tests.scenario.places import ROOT
+from tests.paths import ROOT
 
 EXAMPLES = {
     "deploy": "{stack: {services: {api: {image: 'api:1'}}}}",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import weakref
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -22,6 +21,7 @@ from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import servers
 from simswarm.worlds.sim.traffic.exchange import Exchange
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
+from tests.paths import ROOT
 
 
 def on(node: str, **more: Any) -> dict[str, Any]:
@@ -149,7 +149,7 @@ def test_after_all_managers_restart_requests_can_fail_while_every_name_is_right(
     workers = ("w1", "w2", "w3")
     knows_all = " && ".join(f"size(nodes.{node}.resolves['web']) == 6" for node in workers)
     settings = {"expect": [{"always": knows_all, "during": "85s..100s"}], "until": "105s"}
-    file = Path(__file__).parents[2] / "scenarios" / "fidelity" / "names-manager-faults.yaml"
+    file = ROOT / "scenarios" / "fidelity" / "names-manager-faults.yaml"
     done = play(load_scenario(file, settings, runnable=True), RunOptions(seed=1))
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
     assert all(invariant.holds for invariant in done.invariants)

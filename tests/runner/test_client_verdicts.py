@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,8 +9,9 @@ import pytest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_data, load_scenario
+from tests.paths import DATA
 
-EXAMPLES = Path(__file__).parents[1] / "data/applications"
+EXAMPLES = DATA / "applications"
 
 
 @pytest.mark.slow

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.model.expect import KINDS
+from tests.paths import ROOT
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/reference/conditions.md").read_text()
+PAGE = (ROOT / "docs/reference/conditions.md").read_text()
 
 
 def test_the_page_names_every_variable_and_every_expectation():

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 import simswarm
+from tests.paths import ROOT
 
-DIRECTORY = Path(__file__).parents[2] / "scenarios" / "fidelity"
+DIRECTORY = ROOT / "scenarios" / "fidelity"
 SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
 
 

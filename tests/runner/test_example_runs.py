@@ -8,7 +8,8 @@ import pytest
 
 import simswarm
 from tests.console_examples import check_example, find_examples
-from tests.scenario.places import EXAMPLES, ROOT
+from tests.paths import ROOT
+from tests.scenario.places import EXAMPLES
 from tools.pictures import write_examples
 
 FILES = sorted(EXAMPLES.glob("*.yaml"))

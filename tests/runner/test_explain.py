@@ -9,8 +9,9 @@ import simswarm
 from simswarm.analysis.explain import explain_task
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
+from tests.paths import ROOT
 
-FIDELITY = Path(__file__).resolve().parents[2] / "scenarios" / "fidelity"
+FIDELITY = ROOT / "scenarios" / "fidelity"
 
 
 @pytest.mark.slow

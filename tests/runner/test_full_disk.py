@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,8 +12,9 @@ import simswarm
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.worlds.sim.machine import preallocation
 from tests.oracles.runner import run_checked
+from tests.paths import DATA
 
-DATA = Path(__file__).parents[1] / "data" / "full-disk"
+RECORDINGS = DATA / "full-disk"
 NO_SPACE = "mkdir /var/lib/docker/overlay2/ID-init: no space left on device"
 ON_WORKER = "placement: {constraints: [node.role == worker]}"
 FILL = "at: 5s, disk: {target: w1, full: true}"
@@ -79,7 +79,7 @@ def merge_rejections(phase: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.mark.parametrize("replicas", ["1", "2"])
 def test_task_states_and_errors_agree_with_a_real_worker(replicas):
-    recorded = json.loads((DATA / "20.10.json").read_text())[replicas]
+    recorded = json.loads((RECORDINGS / "20.10.json").read_text())[replicas]
     cluster = simswarm.Cluster(1, 1, engine="20.10.24", images={"absent:1": {"pull": "missing"}})
     phases = {}
 
@@ -111,7 +111,7 @@ def test_task_states_and_errors_agree_with_a_real_worker(replicas):
 @pytest.mark.parametrize("seed", range(1, 6))
 @pytest.mark.slow
 def test_a_full_worker_stays_ready_and_rejects_new_tasks(seed):
-    run = simswarm.run(DATA / "full-disk-on-a-worker.yaml", seed=seed)
+    run = simswarm.run(RECORDINGS / "full-disk-on-a-worker.yaml", seed=seed)
     assert run.result["verdict"] == "pass"
 
 

@@ -16,8 +16,9 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.shipped import get_shipped_directory
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
+from tests.paths import DATA
 
-DATA = Path(__file__).resolve().parents[1] / "data" / "oom-kills"
+RECORDINGS = DATA / "oom-kills"
 INCIDENT = get_shipped_directory() / "incidents" / "out-of-memory-cascade.yaml"
 MIB = 2**20
 
@@ -260,7 +261,9 @@ def test_invalid_usage_is_an_error(usage, error):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.parametrize("path", [DATA / "memory-runs-out.yaml", INCIDENT], ids=lambda p: p.stem)
+@pytest.mark.parametrize(
+    "path", [RECORDINGS / "memory-runs-out.yaml", INCIDENT], ids=lambda p: p.stem
+)
 def test_the_reported_cases_pass(path, seed):
     assert run(path, seed).verdict == "pass"
 

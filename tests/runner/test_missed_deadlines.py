@@ -1,17 +1,17 @@
 """A missed `update` or `converged` deadline says what Swarm is waiting for."""
 
 import re
-from pathlib import Path
 
 import pytest
 
 import simswarm
 from simswarm.cli.show import print_checks, print_run_story
 from simswarm.runner.state.view import ClusterView
+from tests.paths import DATA
 
 pytestmark = pytest.mark.slow
 
-STUCK = Path(__file__).parents[1] / "data" / "stuck-update.yaml"
+STUCK = DATA / "stuck-update.yaml"
 LOST = "update awaits lost task"
 CRASH = "{at: 9s, crash: w2}"
 

@@ -16,8 +16,9 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.programs.traefik.constraints import matches_constraints
+from tests.paths import DATA
 
-REPORT = Path(__file__).parents[1] / "data" / "applications" / "proxy-picks-the-wrong-network.yaml"
+REPORT = DATA / "applications" / "proxy-picks-the-wrong-network.yaml"
 SOCKET = ["/var/run/docker.sock:/var/run/docker.sock"]
 SWARM = "--providers.swarm"
 V2 = {"image": "traefik:v2.11", "command": ["--providers.docker.swarmMode=true"]}

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,8 +13,9 @@ from simswarm.runner.cluster import Cluster
 from simswarm.runner.interactive import NotConverged
 from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from tests.paths import ROOT
 
-STACK = Path(__file__).resolve().parents[2] / "scenarios/teaching/docker-stack.yml"
+STACK = ROOT / "scenarios/teaching/docker-stack.yml"
 
 
 def busy(swarm):

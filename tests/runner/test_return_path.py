@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,9 +13,10 @@ from simswarm.scenario.assumptions import ARP_CACHE, Assumption, format_assumpti
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
+from tests.paths import DATA
 from tests.runner.test_applications import causes, on, scenario
 
-AFTER_A_HEAL = Path(__file__).parents[1] / "data" / "requests-after-a-heal.yaml"
+AFTER_A_HEAL = DATA / "requests-after-a-heal.yaml"
 NO_WAY_BACK = "w1 doesn't know the way back to w2"
 CLIENT = {"entry": None, "balancer": None, "from": "w2", "timeout": "1s"}
 

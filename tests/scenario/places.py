@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+from tests.paths import DATA
 
-ROOT = Path(__file__).resolve().parents[2]
-EXAMPLES = ROOT / "tests" / "data" / "format-examples"
-EVERYTHING = ROOT / "tests" / "data" / "scenarios" / "everything.yaml"
+EXAMPLES = DATA / "format-examples"
+EVERYTHING = DATA / "scenarios" / "everything.yaml"
 """A file that uses every key of the format."""

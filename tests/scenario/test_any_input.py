@@ -20,11 +20,12 @@ from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.codes import EXPLANATIONS
-from tests.scenario.places import EVERYTHING, EXAMPLES, ROOT
+from tests.paths import DATA
+from tests.scenario.places import EVERYTHING, EXAMPLES
 
 STACK = Document((EXAMPLES / "docker-stack.yml").read_text(), "stack").data
 GOOD = [path.read_text() for path in sorted(EXAMPLES.glob("*.yaml"))]
-BAD = [path.read_text() for path in sorted((ROOT / "tests/data/bad-scenarios").glob("*.yaml"))]
+BAD = [path.read_text() for path in sorted((DATA / "bad-scenarios").glob("*.yaml"))]
 TREES = [
     *({**Document(text, "file").data, "stack": STACK} for text in GOOD[1:3]),
     *[Document(EVERYTHING.read_text(), "file").data] * 3,

@@ -19,8 +19,9 @@ import pytest
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.text.codes import EXPLANATIONS, explain_code
+from tests.paths import DATA
 
-FOLDER = Path(__file__).resolve().parents[1] / "data" / "bad-scenarios"
+FOLDER = DATA / "bad-scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
 EXPECTED = re.compile(r"# (expect|expect-run): (\S+) (\S+)(?: (.*))?")
 

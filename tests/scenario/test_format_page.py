@@ -18,7 +18,8 @@ from simswarm.scenario.model.cluster import Link, NodeSettings, RaftTuning
 from simswarm.scenario.model.event import ACTIONS, TRIGGERS
 from simswarm.scenario.model.expect import KINDS, Check, Expectation
 from simswarm.scenario.text.codes import EXPLANATIONS
-from tests.scenario.places import EXAMPLES, ROOT
+from tests.paths import ROOT
+from tests.scenario.places import EXAMPLES
 
 PAGE = (ROOT / "docs/reference/scenario-format.md").read_text()
 

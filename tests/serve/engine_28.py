@@ -14,10 +14,11 @@ import time
 from pathlib import Path
 from urllib.parse import quote
 
+from tests.paths import DATA
 from tests.serve.recordings import masked
 from tests.serve.served import Served, served
 
-DATA = Path(__file__).parents[1] / "data" / "engine-api-28.json.xz"
+RECORDING = DATA / "engine-api-28.json.xz"
 HEADERS = ("Api-Version", "Builder-Version", "Swarm", "Content-Type")
 SECOND = 10**9
 OWN_KEYS = re.compile(
@@ -229,7 +230,7 @@ def differences():
     """Return each request whose answers differ, with what only the real and the own one have."""
     with served("--set", "cluster={managers: 1, workers: 0, engine: '28'}") as server:
         own = play(server, "docker", lambda seconds: server.advance(f"{seconds}s"))
-    real, found = json.loads(lzma.decompress(DATA.read_bytes())), []
+    real, found = json.loads(lzma.decompress(RECORDING.read_bytes())), []
     for (method, path, *_), *pair in zip(requests(), real, own, strict=True):
         expected, given = (facts(path, answer) for answer in pair)
         if expected != given:
@@ -242,7 +243,7 @@ if __name__ == "__main__":
     parser.add_argument("--record", type=Path, metavar="SOCKET")
     if socket := parser.parse_args().record:
         recorded = play(Served(socket.parent, 0, None), socket.stem, time.sleep)
-        DATA.write_bytes(lzma.compress(json.dumps(recorded).encode()))
+        RECORDING.write_bytes(lzma.compress(json.dumps(recorded).encode()))
     different = differences()
     for request, only_real, only_own in different:
         print(f"{request}\n  real: {only_real}\n  own:  {only_own}")

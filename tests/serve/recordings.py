@@ -18,10 +18,11 @@ from functools import cache
 from pathlib import Path
 from urllib.parse import quote, unquote
 
+from tests.paths import DATA
 from tests.serve import gaps
 from tests.serve.served import served
 
-DATA = Path(__file__).parents[1] / "data" / "engine-api.jsonl.xz"
+RECORDING = DATA / "engine-api.jsonl.xz"
 NODES = {"node-1": "m1", "node-2": "w1", "node-3": "w2"}
 RANDOM = re.compile(
     r"SWMKEY-1-[\w+/]{43}|\b(?:[0-9a-f]{64}|[0-9a-z]{50}|[0-9a-z]{25}|[0-9a-f]{12})\b"
@@ -46,7 +47,7 @@ HEADERS = ("Api-Version", "Ostype", "Docker-Experimental", "Content-Type", "Cach
 
 @cache
 def records():
-    text = lzma.decompress(DATA.read_bytes()).decode()
+    text = lzma.decompress(RECORDING.read_bytes()).decode()
     for recorded, own in NODES.items():
         text = re.sub(rf"{recorded}\b", own, text)
     return [json.loads(line) for line in text.splitlines()]

@@ -1,17 +1,17 @@
 """Compare OOM kills at a container's limit with a recording of a real swarm (`tools.oom_kills`)."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from simswarm.docker.units import parse_rfc3339
 from simswarm.swarm.base.time import SECOND
+from tests.paths import DATA
 from tests.serve.served import served
 
 pytestmark = pytest.mark.slow
 
-DATA = Path(__file__).resolve().parents[1] / "data" / "oom-kills"
+RECORDINGS = DATA / "oom-kills"
 LIFECYCLE_EVENTS = ("create", "start", "oom", "kill", "die", "stop")
 
 
@@ -32,7 +32,7 @@ def describe_task(server, task, events):
 
 def test_tasks_containers_and_events_agree_with_a_real_swarm(tmp_path):
     path = tmp_path / "scenario.yaml"
-    (tmp_path / "stack.yml").write_text((DATA / "stack.yml").read_text())
+    (tmp_path / "stack.yml").write_text((RECORDINGS / "stack.yml").read_text())
     path.write_text("""
 simswarm: 1
 cluster: {managers: 1, workers: 0, engine: "20.10"}
@@ -48,4 +48,4 @@ stack: ./stack.yml
         for task in sorted(server.get("/tasks"), key=lambda task: task["CreatedAt"]):
             name = server.get(f"/services/{task['ServiceID']}")["Spec"]["Name"]
             simulated.setdefault(name, []).append(describe_task(server, task, events))
-    assert simulated == json.loads((DATA / "20.10.json").read_text())
+    assert simulated == json.loads((RECORDINGS / "20.10.json").read_text())

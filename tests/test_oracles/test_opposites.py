@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import simswarm
 from tests.oracles.checks import CHECKS
+from tests.paths import ROOT
 
-PAGE = Path(__file__).parents[1] / "oracles" / "README.md"
+PAGE = ROOT / "tests" / "oracles" / "README.md"
 SCENARIO = """\
 simswarm: 1
 name: listed

@@ -14,8 +14,9 @@ import pytest
 
 import simswarm
 from simswarm.testing import DockerSwarm, SimulationControlError
+from tests.paths import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "serve.md"
+PAGE = ROOT / "docs" / "how-to" / "serve.md"
 MUST_FAIL = """
 from simswarm.serve.node_control import NodeControl
 from simswarm.swarm.raft.raft import Raft

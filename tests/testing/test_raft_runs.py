@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from statistics import median
 
 import pytest
@@ -13,9 +12,10 @@ import simswarm
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
 from simswarm.testing import SETTINGS, raft_failures, raft_runs, simulate
 from tests.hunt.raft_mutants import RAFT_MUTANTS
+from tests.paths import ROOT
 
 pytest_plugins = ["pytester"]
-README = (Path(__file__).resolve().parents[2] / "README.md").read_text()
+README = (ROOT / "README.md").read_text()
 (README_EXAMPLES,) = set(map(int, re.findall(r"max_examples=(\d+)", README)))
 TEXTBOOK_BUGS = ("E01", "D01", "D14", "E05", "R02", "R06", "M02")
 REAL_BUGS = ("E34", "N17")

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.scenario.places import ROOT
+from tests.paths import ROOT
 
 PROGRAM = """
 from simswarm.live.docker_swarm.world import DockerWorld

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -16,8 +15,9 @@ from simswarm.check.invariant import Violation
 from simswarm.cli.app import run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
+from tests.paths import DATA
 
-EACH_WORKER = Path(__file__).parents[2] / "data/each-worker.yaml"
+EACH_WORKER = DATA / "each-worker.yaml"
 SMALL = {
     "simswarm": 1,
     "begin": "converged",

@@ -10,13 +10,13 @@ import io
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from simswarm.check.history.__main__ import main
+from tests.paths import DATA
 
-FOLDER = Path(__file__).resolve().parents[2] / "data" / "histories"
+FOLDER = DATA / "histories"
 ARGUMENTS = {"tangled": ["--steps", "50"], "good-register": ["--initial", "null"]}
 NAMES = sorted(path.stem for path in FOLDER.glob("*.ndjson"))
 

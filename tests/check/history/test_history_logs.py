@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import shutil
-from pathlib import Path
 
 import pytest
 
 from simswarm.check.history import check
 from simswarm.check.history.__main__ import main as check_file
+from tests.paths import DATA
 from tools.benchmarks.histories import convert, main
 
-LOGS = Path(__file__).resolve().parents[2] / "data" / "histories" / "logs"
+LOGS = DATA / "histories" / "logs"
 
 
 @pytest.fixture

@@ -1,13 +1,12 @@
 """An update ignores a failure that is older than `monitor` when its last slot is done."""
 
-from pathlib import Path
-
 import pytest
 
 from simswarm.scenario.loading.load import load_scenario
+from tests.paths import DATA
 from tools.fuzz.target import build_target
 
-SCENARIO = Path(__file__).parents[2] / "data" / "late-update-failure.yaml"
+SCENARIO = DATA / "late-update-failure.yaml"
 
 
 @pytest.mark.slow

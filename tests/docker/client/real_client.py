@@ -15,7 +15,9 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-COMMANDS = Path(__file__).parents[2] / "data" / "docker-commands.txt"
+from tests.paths import DATA
+
+COMMANDS = DATA / "docker-commands.txt"
 GROUPS = "swarm node service stack secret config network"
 VERSION = "20.10.24"
 OTHER_DOCKER = os.environ.get("SIMSWARM_DOCKER")

@@ -7,19 +7,14 @@ docker 20.10.24 and 28.2.2.
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 
 from simswarm.docker.api.service_json import service_spec_to_json
 from simswarm.docker.client import parse
+from tests.paths import DATA
 
-RECORDED = [
-    json.loads(line)
-    for line in (Path(__file__).parents[2] / "data" / "docker-create.jsonl")
-    .read_text()
-    .splitlines()
-]
+RECORDED = [json.loads(line) for line in (DATA / "docker-create.jsonl").read_text().splitlines()]
 LATER = ("Runtime", "Isolation", "SecretID", "ConfigID")
 """Fields that the client or the engine adds after the flags are parsed."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -11,8 +10,9 @@ from simswarm.docker.client.commands import GROUPS
 from tests.docker.client.command_lines import CASES
 from tests.docker.client.real_client import RealCommand, commands
 from tests.docker.client.service_lines import drawn_service_lines
+from tests.paths import ROOT
 
-PAGE = Path(__file__).parents[3] / "docs/reference/docker-cli.md"
+PAGE = ROOT / "docs/reference/docker-cli.md"
 
 
 def rows() -> dict[str, list[set[str]]]:

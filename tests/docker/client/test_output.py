@@ -7,7 +7,6 @@ returned, and the client's stdout. `now` is the client's clock.
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -17,14 +16,10 @@ from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands import secrets
 from simswarm.docker.client.formatters import nodes, service_details, services, tasks
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND
+from tests.paths import DATA
 
 DAY = 24 * HOUR
-RECORDED = [
-    json.loads(line)
-    for line in (Path(__file__).parents[2] / "data" / "docker-output.jsonl")
-    .read_text()
-    .splitlines()
-]
+RECORDED = [json.loads(line) for line in (DATA / "docker-output.jsonl").read_text().splitlines()]
 
 
 def printed(case) -> str:

@@ -17,8 +17,8 @@ import pytest
 import simswarm
 from simswarm.docker.client.script import Done
 from simswarm.swarm.base.errors import SimswarmError
+from tests.paths import DATA
 
-DATA = Path(__file__).parents[2] / "data"
 SAID = [json.loads(line) for line in (DATA / "docker-said.jsonl").read_text().splitlines()]
 DIFFERENT = json.loads((DATA / "docker-said" / "different.json").read_text())
 """Reason for another answer than docker's → the command lines."""

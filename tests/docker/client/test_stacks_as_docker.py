@@ -6,14 +6,14 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 import simswarm
+from tests.paths import DATA
 
-FOLDER = Path(__file__).parents[2] / "data" / "docker-stack"
+FOLDER = DATA / "docker-stack"
 THEIRS = json.loads((FOLDER / "specs.json").read_text())
 
 

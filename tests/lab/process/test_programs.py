@@ -21,11 +21,11 @@ from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.lab.process.seam import _build_dispatching_class
 from simswarm.lab.recorder import record
 from simswarm.lab.run import NodeUnderTest
+from tests.paths import ROOT
 from tools.foreign.rafts import PROGRAMS, hunt
 from tools.foreign.server import CORRECT
 from tools.foreign.tcp_member import tcp_member
 
-ROOT = Path(__file__).parents[3]
 CALM = {"members": 1, "seeds": 1, "profile": "no-faults", "budget": 0}
 
 

@@ -17,10 +17,10 @@ from simswarm.live.validate.runs import simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import ScenarioError
+from tests.paths import DATA, ROOT
 from tools.recordings import read_recording
 
-ROOT = Path(__file__).resolve().parents[3]
-RECORDING = ROOT / "tests" / "data" / "recordings" / "c-worker-crash.jsonl.gz"
+RECORDING = DATA / "recordings" / "c-worker-crash.jsonl.gz"
 SCENARIO = ROOT / "scenarios" / "fidelity" / "c-worker-crash.yaml"
 SEEDS = range(1, 25)
 Records = list[dict[str, Any]]

@@ -3,7 +3,6 @@
 import gzip
 import json
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -13,11 +12,11 @@ from simswarm.live.compare.phases import Phase
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
+from tests.paths import DATA, ROOT
 from tools.fidelity import summary
 from tools.recordings import read_recording
 
-ROOT = Path(__file__).resolve().parents[3]
-RECORDINGS = ROOT / "tests" / "data" / "recordings"
+RECORDINGS = DATA / "recordings"
 RECORDING = RECORDINGS / "na-names-scale.jsonl.gz"
 SCENARIO = ROOT / "scenarios" / "fidelity" / "na-names-scale.yaml"
 SCALE_UP, SCALE_DOWN = 19.6, 28.3

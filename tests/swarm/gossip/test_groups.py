@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from math import sqrt
-from pathlib import Path
 
 import pytest
 
@@ -13,12 +12,13 @@ from simswarm.swarm.gossip.agent import Packet
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.networkdb import Change, TableEvent
 from simswarm.swarm.gossip.timing import Tuning
+from tests.paths import DATA
 from tools.gossip_group import GossipGroup
 
-DATA = Path(__file__).resolve().parents[2] / "data" / "vectors" / "gossip-figures.json"
+FIGURES_FILE = DATA / "vectors" / "gossip-figures.json"
 FIGURES = {
     (figure["what"], figure["nodes"]): figure
-    for figure in json.loads(DATA.read_text())["figures"]
+    for figure in json.loads(FIGURES_FILE.read_text())["figures"]
     if figure["clock"] == "simulated"
 }
 SIGMAS = 2.8

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -37,13 +36,9 @@ from simswarm.swarm.model.specs import (
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.store import Put, Store, by_name
 from simswarm.swarm.wire.control import CallFailed, CreateService, RemoveService, UpdateService
+from tests.paths import DATA
 
-CASES = [
-    json.loads(line)
-    for line in (Path(__file__).parents[2] / "data" / "service-validation.jsonl")
-    .read_text()
-    .splitlines()
-]
+CASES = [json.loads(line) for line in (DATA / "service-validation.jsonl").read_text().splitlines()]
 CODES = {
     "InvalidArgument": "invalid argument",
     "Unknown": "unknown",

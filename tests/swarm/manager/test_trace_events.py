@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 from simswarm.swarm.base.effects import Observe, Outbox
 from simswarm.swarm.base.time import SECOND, Now
@@ -27,9 +26,10 @@ from simswarm.swarm.model.objects import (
 from simswarm.swarm.model.specs import Availability, Global, NodeRole, NodeSpec, Replicated
 from simswarm.swarm.store import Put, Remove, Store
 from simswarm.swarm.wire import codec
+from tests.paths import ROOT
 from tests.swarm.manager.trio import Trio, a_service, create
 
-FORMAT = Path(__file__).resolve().parents[3] / "docs" / "trace-format.md"
+FORMAT = ROOT / "docs" / "trace-format.md"
 
 
 class Idle:

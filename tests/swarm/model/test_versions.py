@@ -1,14 +1,14 @@
 """Rules that changed between versions."""
 
 import re
-from pathlib import Path
 
 import pytest
 
 from simswarm.runner.results.result import NOT_MODELLED
 from simswarm.swarm.model.versions import SINCE, Rules, get_version_rules, release, version
+from tests.paths import ROOT
 
-CARD = Path(__file__).resolve().parents[3] / "docs" / "model-card.md"
+CARD = ROOT / "docs" / "model-card.md"
 
 
 def test_rules_follow_the_version_of_the_engine() -> None:

@@ -14,8 +14,9 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.node.networks import NodeNetworks
+from tests.paths import ROOT
 
-SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios" / "teaching"
+SCENARIOS = ROOT / "scenarios" / "teaching"
 
 
 def networks(swarm: simswarm.Cluster, name: str) -> NodeNetworks:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.pki.tokens import new_token, parse_token
+from tests.paths import DATA
 
-VECTORS = Path(__file__).resolve().parents[2] / "data" / "vectors"
+VECTORS = DATA / "vectors"
 
 
 def run(component: str, text: str) -> subprocess.CompletedProcess[str]:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.paths import DATA
 from tests.tools.components.answers import agrees
 
-FOLDER = Path(__file__).resolve().parents[2] / "data" / "vectors"
+FOLDER = DATA / "vectors"
 
 
 def cases() -> list[Any]:

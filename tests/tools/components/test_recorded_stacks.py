@@ -5,16 +5,16 @@ from __future__ import annotations
 import gzip
 import itertools
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from simswarm.docker.client.formatters.stack_config import format_stack_config
+from tests.paths import DATA
 from tests.tools.components.client_answers import stack_differences
 from tools.components.stack_files import StackFolder, stack_files
 
-FILE = Path(__file__).resolve().parents[2] / "data" / "vectors" / "stack_files.jsonl.gz"
+FILE = DATA / "vectors" / "stack_files.jsonl.gz"
 PARTS = 8
 KNOWN = {
     "a registry without a dot and with capitals is named without the tag": (10013,),

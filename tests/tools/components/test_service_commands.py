@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import json
 import lzma
-from pathlib import Path
 
 import pytest
 
+from tests.paths import DATA
 from tests.worlds.conformance.outcomes import comparable
 from tools.components.client import service_commands
 
-FILE = Path(__file__).parents[2] / "data" / "service-commands.jsonl.xz"
+FILE = DATA / "service-commands.jsonl.xz"
 RECORDED = [json.loads(line) for line in lzma.decompress(FILE.read_bytes()).splitlines()]
 PARTS = 4
 

@@ -1,7 +1,6 @@
 """The checks that an engine makes before a container runs, compared with real engines."""
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -12,8 +11,9 @@ from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, Failed
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.worlds.sim.machine.checks.daemon import VERIFY, find_first_failure
 from simswarm.worlds.sim.machine.checks.machine import Machine
+from tests.paths import DATA
 
-DATA = Path(__file__).resolve().parents[2] / "data" / "container-checks"
+RECORDINGS = DATA / "container-checks"
 HOST_NOT_FIRST = (
     "cannot connect container to host network - container must be created in host network mode"
 )
@@ -25,7 +25,7 @@ SHARING = (
 
 def recorded(engine):
     """Read a recording. Engine 28 gives one of two errors for `host`, in the order of a Go map."""
-    return json.loads((DATA / f"{engine}.json").read_text().replace(HOST_NOT_FIRST, SHARING))
+    return json.loads((RECORDINGS / f"{engine}.json").read_text().replace(HOST_NOT_FIRST, SHARING))
 
 
 def outcome(task):
@@ -51,7 +51,7 @@ def test_tasks_end_as_on_a_real_engine(engine):
     images = {"missing:1": {"pull": "missing"}, "busybox": {"command": ["sh"], "sigterm": "ignore"}}
     nodes = {"m1": {"cpus": 2, "folders": ["/tmp", "/etc"]}}
     cluster = Cluster(1, 0, engine=engine, nodes=nodes, images=images)
-    cluster.docker(f"stack deploy -c '{DATA}/stack.yml' checks")
+    cluster.docker(f"stack deploy -c '{RECORDINGS}/stack.yml' checks")
     cluster.advance("30s")
     found = {task.service_name.removeprefix("checks_"): outcome(task) for task in cluster.tasks()}
     real = recorded(engine)
@@ -62,7 +62,7 @@ def test_tasks_end_as_on_a_real_engine(engine):
 def test_check_warns_of_the_services_that_a_real_engine_refuses():
     of_the_machine = ("bind-missing", "bind-template", "volume-folder-missing", "cpus-too-many")
     of_the_image = ("image-missing", "command-option", "command-exits", "command-unhealthy")
-    warnings = [one.message for one in check(DATA / "stack.yml") if one.code == "W225"]
+    warnings = [one.message for one in check(RECORDINGS / "stack.yml") if one.code == "W225"]
     real = recorded("28")
     refused = {name for name, (state, *_) in real.items() if state != "complete"}
     warned = {message.split("'")[1] for message in warnings}

@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 
@@ -22,6 +21,7 @@ from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import flaky, lan, perfect
 from simswarm.worlds.sim.recorder import trace_digest
 from simswarm.worlds.sim.world import SimulatedWorld
+from tests.paths import ROOT
 from tests.worlds.sim.bench import FakeNode, Gossip, config, gossiping
 
 SPAN = 20 * SECOND
@@ -163,7 +163,6 @@ def test_the_first_step_that_differs_is_found():
     assert step.node in ("m1", "m2", "m3")
 
 
-ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = """
 from tests.worlds.sim.test_world import eventful
 print(eventful().digest)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.wire.control import ServiceResult
 from simswarm.worlds.sim.network.profiles import flaky
+from tests.paths import ROOT
 from tests.worlds.sim.swarm import UP, create_service, running, swarm
 
 
@@ -110,7 +110,6 @@ def test_a_swarm_on_a_bad_network_recovers_from_crashes(seed):
     assert len(running(world)) == 4
 
 
-ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = """
 from tests.worlds.sim.test_world_swarm import busy
 from simswarm.worlds.sim.network.profiles import flaky

@@ -14,7 +14,7 @@ from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.scenario.model.audit import Check
 from tests.analysis.audit.audited import InProcess
 from tests.console_examples import check_example, find_examples
-from tests.scenario.places import ROOT
+from tests.paths import ROOT
 from tools.pictures import write_examples
 
 PAGE = (ROOT / "docs/reference/audit-checks.md").read_text()
