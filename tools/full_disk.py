@@ -5,7 +5,7 @@
 The worker's data root is a small ext4 file system on a loop device. The output lists the nodes and
 tasks at the end of each phase, for a new service of one replica and of two. The task database has
 room for the history of one replica only.
-`tests/runner/test_full_disk.py` repeats the phases in a simulation.
+`tests/integration/machines/test_full_disk.py` repeats the phases in a simulation.
 
 Needs root, `mkfs.ext4`, a static `busybox`, and the programs that `servers/bed.py` needs.
 """

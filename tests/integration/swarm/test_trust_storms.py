@@ -21,7 +21,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.node.enrolment import Enrolment
-from tests.runner.storms import events
+from tests.integration.swarm.storms import events
 
 CALM = 60
 REST = 300

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.scenario.loading.load import load_scenario
-from tests.runner.storms import events
+from tests.integration.swarm.storms import events
 
 CALM = 90
 NODES = ["m1", "m2", "m3", "w1", "w2", "w3"]

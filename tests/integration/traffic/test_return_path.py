@@ -14,7 +14,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
 from tests.paths import DATA
-from tests.runner.test_applications import causes, on, scenario
+from tests.integration.traffic.test_applications import causes, on, scenario
 
 AFTER_A_HEAL = DATA / "requests-after-a-heal.yaml"
 NO_WAY_BACK = "w1 doesn't know the way back to w2"
