@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import gzip
 import json
-import zipfile
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -13,6 +10,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.runner.results.bundle import Bundle
+from tests.cli.bundles import edit_bundle
 
 FAILING = """\
 simswarm: 1
@@ -21,19 +19,6 @@ until: 3s
 events: [{at: 1s, crash: random(workers)}, {when: time > 50, crash: m1}]
 expect: [{at_end: time > 99}]
 """
-
-
-def edit_bundle(path: Path, part: str, change: Callable[[bytes], bytes]) -> str:
-    """Write a copy of a bundle with one changed part to the current directory."""
-    with zipfile.ZipFile(path) as source, zipfile.ZipFile("edited.swrun", "w") as target:
-        for name in source.namelist():
-            data = source.read(name)
-            if name == part and name.endswith(".gz"):
-                data = gzip.compress(change(gzip.decompress(data)))
-            elif name == part:
-                data = change(data)
-            target.writestr(name, data)
-    return "edited.swrun"
 
 
 def claim_pass(data: bytes) -> bytes:

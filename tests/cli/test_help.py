@@ -4,23 +4,9 @@ import re
 import shlex
 
 import pytest
-from typer.main import get_command
 
-from simswarm.cli.app import COMMANDS, app, run
-
-ROOT = get_command(app)
-
-
-def list_commands():
-    """Yield the words of each command and subcommand, with its click object."""
-    for name in COMMANDS:
-        command = ROOT.get_command(None, name)
-        yield name, command
-        for subname, subcommand in getattr(command, "commands", {}).items():
-            yield f"{name} {subname}", subcommand
-
-
-ALL_COMMANDS = dict(list_commands())
+from simswarm.cli.app import run
+from tests.cli.commands import ALL_COMMANDS, ROOT_COMMAND
 
 
 def read_help(name, capsys):
@@ -42,7 +28,7 @@ def test_the_example_names_the_command_and_uses_only_existing_options(name, caps
         command = ALL_COMMANDS.get(" ".join(words[:2])) or ALL_COMMANDS[words[0]]
         options = {
             option
-            for parameter in (*command.params, *ROOT.params)
+            for parameter in (*command.params, *ROOT_COMMAND.params)
             for option in (*parameter.opts, *parameter.secondary_opts)
         }
         assert {word for word in words if word.startswith("-")} <= options

@@ -21,7 +21,7 @@ from tests.docker.client.context import FixedContext
 from tests.fuzz.drawing import Bytes, Drawing
 from tests.fuzz.leader import Leader
 from tests.paths import DATA, ROOT
-from tests.scenario.test_any_input import judge
+from tests.scenario.any_input import judge
 from tests.swarm.wire.values import members
 
 WORDS = (

@@ -37,7 +37,7 @@ from simswarm.worlds.live.admission import AUTHENTICATION_TIMEOUT_SECONDS
 from simswarm.worlds.live.framing import MAX_UNAUTHENTICATED_BYTES, encode_frame, hello
 from simswarm.worlds.live.sharedkey import load_or_create_shared_key
 from simswarm.worlds.live.tls import JOINERS_PORT, TLSServerConnection
-from tests.worlds.live.test_transport import Peer, peers
+from tests.worlds.live.peers import Peer, peers
 
 Endpoint = tuple[str, int]
 FEW_FILES = 64

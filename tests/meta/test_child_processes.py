@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.interpreter import python_command, safe_multiprocessing
-from tests.meta.test_file_access import modules
+from tests.meta.package import modules
 
 STARTS_PYTHON = re.compile(
     r"sys\.executable|from sys import|[\[(]\"python[\d.]*\",|LocalCluster|ProcessPoolExecutor"

@@ -7,9 +7,7 @@ import re
 
 import pytest
 
-from tests.paths import ROOT
-
-PACKAGE = ROOT / "simswarm"
+from tests.meta.package import modules
 
 WRITING_METHODS = {
     *("write_text", "write_bytes", "touch", "mkdir", "unlink", "rmdir", "rename", "chmod"),
@@ -127,11 +125,6 @@ def is_writing(name: str, method: str, arguments: list[str]) -> bool:
         for argument in arguments
     )
     return method in TAKE_A_MODE and any(modes)
-
-
-def modules() -> dict[str, str]:
-    paths = sorted(PACKAGE.rglob("*.py"))
-    return {path.relative_to(PACKAGE).as_posix(): path.read_text() for path in paths}
 
 
 @pytest.mark.parametrize(

@@ -19,15 +19,8 @@ from typing import Any
 
 import pytest
 
-PUBLIC_MODULES = (
-    "simswarm",
-    "simswarm.check.history",
-    "simswarm.gossip",
-    "simswarm.lab",
-    "simswarm.raft",
-    "simswarm.store",
-    "simswarm.testing",
-)
+from tests.meta.package import PUBLIC_MODULES
+
 ENTRY_POINTS = (
     "simswarm.run",
     "simswarm.sweep",

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.scenario.loading.schema import json_schema
-from tests.cli.test_help import ALL_COMMANDS, ROOT
-from tests.meta.test_public_api import PUBLIC_MODULES
+from tests.cli.commands import ALL_COMMANDS, ROOT_COMMAND
+from tests.meta.package import PUBLIC_MODULES
 
 PINNED = Path(__file__).with_name("surface.txt")
 HINT = (
@@ -23,7 +23,7 @@ HINT = (
 
 def list_commands_and_options() -> Iterator[str]:
     commands = {f"simswarm {name}": command for name, command in ALL_COMMANDS.items()}
-    for name, command in {"simswarm": ROOT, **commands}.items():
+    for name, command in {"simswarm": ROOT_COMMAND, **commands}.items():
         yield f"command {name}"
         for parameter in command.params:
             spellings = (*parameter.opts, *parameter.secondary_opts)

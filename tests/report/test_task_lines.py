@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.report.story import MAX_REPEATS
-from tests.report.story.test_story import task, told, waits
+from tests.report.story.harness import task, told, waits
 
 
 def container(number: int, action: str) -> tuple:

@@ -11,15 +11,8 @@ from simswarm.live.validate.prediction import evaluate_predictions
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
+from tests.analysis.sweep.scenarios import SLOW_PULL
 
-SLOW_PULL = """
-simswarm: 1
-name: slow
-cluster: {managers: 1, workers: 0}
-stack: {services: {web: {image: web}}}
-images: {web: {pull: 90s, start: 1s}}
-expect: [{converged: {within: 10s}}]
-"""
 DOWNTIME = {"availability": {"service": "web", "max_downtime": "5s"}}
 LATE = pytest.approx(91, abs=1)
 

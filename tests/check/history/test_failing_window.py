@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from simswarm.check.history import Register, check
 from tests.check.history.bruteforce import begin_of, find_shortest_window, inside_of, window_fails
 from tests.check.history.drawn import good_histories, random_histories
-from tests.check.history.test_linearizability import append, cas, read, write
+from tests.check.history.operations import append, cas, read, write
 
 MANY = settings(max_examples=max(250, settings().max_examples))
 

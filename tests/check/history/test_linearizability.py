@@ -9,32 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simswarm.check.history import Operation, Register, Verdict, check
+from simswarm.check.history import Register, Verdict, check
 from simswarm.swarm.base.errors import InvalidSpec
 from tests.check.history.bruteforce import linearizable
 from tests.check.history.drawn import changed, good_histories, random_histories
+from tests.check.history.operations import append, cas, did, read, write
 
 MANY = settings(max_examples=max(300, settings().max_examples))
-
-
-def did(op, start, end, *, key="x", given=None, output=None):
-    return Operation(client=0, op=op, key=key, input=given, output=output, start=start, end=end)
-
-
-def read(output, start, end, key="x"):
-    return did("read", start, end, output=output, key=key)
-
-
-def write(value, start, end, key="x"):
-    return did("write", start, end, given=value, key=key)
-
-
-def cas(old, new, output, start, end):
-    return did("cas", start, end, given=[old, new], output=output)
-
-
-def append(value, start, end, key="x"):
-    return did("append", start, end, given=value, key=key)
 
 
 def within(one, other):

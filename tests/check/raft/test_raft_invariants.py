@@ -18,7 +18,7 @@ from simswarm.swarm.raft.messages import (
 from simswarm.swarm.raft.ready import Role
 from simswarm.swarm.store import Created
 from simswarm.swarm.wire import codec
-from tests.check.swarm.test_task_invariants import node, task
+from tests.check.objects import node, task
 
 
 def clock() -> int:

@@ -14,59 +14,23 @@ from simswarm.check.swarm.placement import (
 from simswarm.check.swarm.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
 from simswarm.runner.cluster import Cluster
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.objects import (
-    Node,
-    NodeDescription,
-    NodeState,
-    NodeStatus,
-    Service,
-    Task,
-    TaskState,
-    TaskStatus,
-    UpdateState,
-    UpdateStatus,
-)
+from simswarm.swarm.model.objects import Service, TaskState, TaskStatus, UpdateState, UpdateStatus
 from simswarm.swarm.model.specs import (
-    ContainerSpec,
-    NodeSpec,
     Placement,
     Replicated,
     Resources,
     ServiceSpec,
-    TaskSpec,
     UpdateConfig,
     UpdateOrder,
 )
 from simswarm.swarm.store import Created, Deleted, Updated
+from tests.check.objects import SPEC, node, task
 from tests.check.watch import Watch
-
-SPEC = TaskSpec(ContainerSpec("shop/web:1"))
-
-
-def task(id: str, slot: int = 1, state: TaskState = TaskState.RUNNING, **fields: object) -> Task:
-    defaults = {
-        "spec": SPEC,
-        "service_id": "s1",
-        "service_name": "web",
-        "status": TaskStatus(state),
-        "desired_state": TaskState.RUNNING,
-        "slot": slot,
-        "node_id": "n1",
-        "spec_version": 3,
-    }
-    return Task(id, **{**defaults, **fields})  # type: ignore[arg-type]
 
 
 def service(order: UpdateOrder = UpdateOrder.STOP_FIRST) -> Service:
     spec = ServiceSpec("web", SPEC, Replicated(2), update=UpdateConfig(order=order))
     return Service("s1", spec, spec_version=3)
-
-
-def node(cpus: int = 4, **fields: object) -> Node:
-    resources = Resources(cpus * 10**9, 8 * 2**30)
-    description = NodeDescription("w1", resources=resources)
-    status = NodeStatus(NodeState.READY)
-    return Node("n1", NodeSpec(**fields), description=description, status=status)  # type: ignore[arg-type]
 
 
 def test_a_task_state_that_goes_back_is_caught():

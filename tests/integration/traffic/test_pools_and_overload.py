@@ -14,7 +14,7 @@ from simswarm.serve.probes import ProbeHistory
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.model.versions import DEFAULT_RULES
 from simswarm.worlds.sim.machine.health_commands import is_request_to_server
-from tests.integration.traffic.test_applications import WEB, causes, flow_of, on, run, scenario
+from tests.integration.traffic.harness import WEB, causes, flow_of, on, run, scenario
 
 # ── pools ────────────────────────────────────────────────────────────────────────────────────
 

@@ -9,8 +9,8 @@ import pytest
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.worlds.sim.traffic.requests import REFUSED
+from tests.integration.traffic.harness import causes, failures, flow_of, on, run, scenario
 from tests.oracles.runner import run_checked
-from tests.integration.traffic.test_applications import causes, failures, flow_of, on, run, scenario
 
 WEB = on("w1", ports=["8080:80"])
 DNS = on("w2", ports=["8080:53/udp"])

@@ -13,8 +13,8 @@ from simswarm.scenario.assumptions import ARP_CACHE, Assumption, format_assumpti
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
+from tests.integration.traffic.harness import causes, on, scenario
 from tests.paths import DATA
-from tests.integration.traffic.test_applications import causes, on, scenario
 
 AFTER_A_HEAL = DATA / "requests-after-a-heal.yaml"
 NO_WAY_BACK = "w1 doesn't know the way back to w2"

@@ -16,18 +16,14 @@ from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.hosts.image import ImageBuildFailed
 from simswarm.live.validate import calibration, procedure
 from simswarm.live.validate.formatting import format_validation_report
-from simswarm.live.validate.runs import (
-    RealRun,
-    read_real_run,
-    simulate_in_process,
-)
+from simswarm.live.validate.runs import RealRun, read_real_run, simulate_in_process
 from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import Unavailable
-from tests.cli.test_edited_bundles import edit_bundle
+from tests.cli.bundles import edit_bundle
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
 
 LEADER = """\

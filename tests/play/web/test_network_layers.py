@@ -9,26 +9,12 @@ from playwright.sync_api import expect
 
 from simswarm.play.playground import load_start_scenario
 from simswarm.swarm.gossip.memberlist import MemberState
-from tests.browsers import serious_findings
-from tests.play.web import test_page
+from tests.play.web.page import assert_accessible, card, open_layer
 from tests.play.web.served import SERVICE, SWARM
-from tests.play.web.test_page import button, card
 
-browser, tab = test_page.browser, test_page.tab
 pytestmark = pytest.mark.slow
 
 SYMBOLS = {MemberState.DEAD: "✕", MemberState.SUSPECT: "?", MemberState.ALIVE: "✓"}
-
-
-def open_layer(tab, server, name):
-    tab.goto(server.url)
-    button(tab, name).click()
-
-
-def assert_accessible(tab):
-    for scheme in ("light", "dark"):
-        tab.emulate_media(color_scheme=scheme)
-        assert serious_findings(tab) == []
 
 
 def expect_member_lists(tab, server):

@@ -11,34 +11,14 @@ from playwright.sync_api import expect
 
 import simswarm
 from simswarm.play.lessons import load_lesson, load_shipped_lessons
-from tests.browsers import open_chromium, serious_findings
+from tests.browsers import serious_findings
+from tests.play.web.page import button, card
 from tests.play.web.served import SERVICE, SWARM, served_page
 
-expect.set_options(timeout=60_000)
 slow = pytest.mark.slow
 
 STACK = "services:\n  api: {image: 'api:1', deploy: {replicas: 2}}\n"
 MARKUP = "<img src=x onerror=window.attacked=1><script>window.attacked=1</script>"
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with open_chromium() as chromium:
-        window = chromium.new_context(viewport={"width": 1366, "height": 768})
-        window.new_page()  # keeps the window open: a new one costs more than most tests
-        yield window
-
-
-@pytest.fixture
-def tab(browser):
-    errors = []
-    tab = browser.new_page()
-    tab.set_default_timeout(120_000)
-    tab.on("pageerror", lambda error: errors.append(error))
-    tab.on("console", lambda line: "Security Policy" in line.text and errors.append(line.text))
-    yield tab
-    tab.close()
-    assert errors == []
 
 
 def prompt(tab):
@@ -47,14 +27,6 @@ def prompt(tab):
 
 def screen(tab):
     return tab.locator(".console:visible [role=log]")
-
-
-def card(tab, node):
-    return tab.locator(".nodes .node").filter(has=tab.get_by_role("heading", name=node, exact=True))
-
-
-def button(tab, name):
-    return tab.get_by_role("button", name=name, exact=True)
 
 
 def enter(tab, line):

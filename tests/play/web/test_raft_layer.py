@@ -12,11 +12,9 @@ from simswarm.serve.session import MANUAL, Session
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.raft import Role
 from tests.browsers import serious_findings
-from tests.play.web import test_page
+from tests.play.web.page import button, card
 from tests.play.web.served import SERVICE, SWARM, served_page
-from tests.play.web.test_page import button, card
 
-browser, tab = test_page.browser, test_page.tab
 pytestmark = pytest.mark.slow
 
 MANAGERS = f"{SWARM.replace('worker', 'manager')}\n{SERVICE}"

@@ -15,13 +15,9 @@ from simswarm.swarm.pki.keys import load_private_key
 from simswarm.swarm.raft import EntryKind
 from simswarm.swarm.store.changes import Put
 from simswarm.swarm.wire.codec import decode_proposal
-from tests.play.web import test_page
+from tests.play.web.page import assert_accessible, card, open_layer
 from tests.play.web.served import SWARM
-from tests.play.web.test_network_layers import assert_accessible, open_layer
-from tests.play.web.test_page import card
 
-browser = test_page.browser
-tab = test_page.tab
 pytestmark = pytest.mark.slow
 
 JOIN = "ssh {} docker swarm join --token $(docker swarm join-token -q {}) node1:2377"

@@ -11,27 +11,7 @@ from simswarm.report.story import Story, format_span
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
-
-UP = ("", "swarm.up", {"leader": "m1", "term": 1})
-
-
-def told(*records: tuple, start: float = 0.0, scenario=None) -> list[str]:
-    """Sentences about records (node, kind, fields[, seconds]) after the swarm is up."""
-    story = Story(scenario)
-    for record in (UP, *records):
-        node, kind, fields, *at = record
-        t = int((at[0] if at else start) * SECOND)
-        story.on_record(create_trace_record(t, node, kind, tuple(fields.items())))
-    story.close()
-    return [f"{line.text}" + (f" [{line.remark}]" if line.remark else "") for line in story.lines][
-        1:
-    ]
-
-
-def task(number: int, state: str, desired: str = "running", **fields) -> tuple:
-    shape = {"task": f"t{number}", "service": "web", "slot": number, "assigned": "w1"}
-    return "m1", "task.state", shape | {"to": state, "desired": desired} | fields
+from tests.report.story.harness import task, told, waits
 
 
 def event(id: str, action: str, text: str, **fields) -> tuple:
@@ -336,10 +316,6 @@ def test_tasks_have_names_in_messages_of_updates():
         ("m1", "service.update", {"service": "web", "to": "paused", "message": "because of t1"}),
     )
     assert "update of web is paused: because of web.1 on w1 (id t1)" in lines
-
-
-def waits(number: int, error: str, service: str = "web") -> tuple:
-    return "m1", "task.message", {"task": f"t{number}", "service": service, "error": error}
 
 
 def test_a_reason_to_wait_is_reported_if_it_lasts():

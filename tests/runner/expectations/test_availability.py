@@ -14,7 +14,7 @@ from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from tests.runner.expectations.test_expectations import Stage
+from tests.runner.expectations.harness import Stage
 
 Fails = Callable[[float], bool]
 

@@ -13,7 +13,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
 from simswarm.swarm.base.time import SECOND
-from tests.integration.traffic.test_polling import (
+from tests.integration.traffic.traefik import (
     NAMED,
     PORT,
     SOCKET,

@@ -2,150 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 import pytest
 
-from simswarm.swarm.agent import Agent
-from simswarm.swarm.base.effects import EngineResult, RunEngine, Send, Write, WriteMode
+from simswarm.swarm.base.effects import RunEngine, Send, Write
 from simswarm.swarm.base.engine import (
     ContainerDied,
     ContainerInfo,
-    CreateContainer,
-    Done,
-    EngineCommand,
-    EngineOutcome,
     Failed,
     ListContainers,
     PullImage,
     RemoveContainer,
-    StartContainer,
     StopContainer,
 )
-from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.objects import ContainerStatus, Node, NodeDescription, TaskStatus
 from simswarm.swarm.model.objects import TaskState as S
-from simswarm.swarm.model.specs import NodeRole, NodeSpec
+from simswarm.swarm.model.specs import NodeSpec
 from simswarm.swarm.wire.dispatcher import (
     Assignments,
-    AssignmentsKind,
     AssignTask,
     OpenAssignments,
     OpenSession,
     RemoveTask,
     SessionMessage,
-    TaskStatusAccepted,
-    UpdateTaskStatus,
 )
-from tests.swarm.agent.bench import Desk, a_task
-
-COMPLETE, INCREMENTAL = AssignmentsKind.COMPLETE, AssignmentsKind.INCREMENTAL
-CONFIG = NodeConfig(
-    "w1", "w1", NodeRole.WORKER, ("m1",), description=NodeDescription(hostname="w1")
-)
-
-
-class Rig(Desk):
-    """One agent; its disk and engine are the test's."""
-
-    def __init__(
-        self,
-        disk: Mapping[str, bytes] | None = None,
-        containers: dict[str, ContainerInfo] | None = None,
-        boot: int = 1,
-        config: NodeConfig = CONFIG,
-    ) -> None:
-        super().__init__()
-        self.containers = {} if containers is None else containers
-        self.results = 0
-        entropy = Entropy(1, f"/{boot}")
-        self.agent = Agent(config, "n1", disk or {}, self.out, entropy, managers=("m1",))
-        self.agent.boot()
-        self.step()
-
-    def step(self) -> None:
-        self.drain()
-        self.agent.check_invariants()
-
-    def hear(self, message) -> None:
-        self.agent.deliver("m1", message)
-        self.step()
-
-    def assign(self, kind: AssignmentsKind, *changes) -> None:
-        self.results = 1 if kind is COMPLETE else self.results + 1
-        applies_to = "" if kind is COMPLETE else str(self.results - 1)
-        wrapped = tuple(c if isinstance(c, RemoveTask) else AssignTask(c) for c in changes)
-        self.hear(Assignments("s1", kind, applies_to, str(self.results), wrapped))
-
-    def register(self) -> None:
-        self.hear(SessionMessage("s1", Node("n1", NodeSpec(name="w1")), (("m1", 10),)))
-
-    def answer(self, outcome: EngineOutcome | None = None) -> EngineCommand:
-        """End the oldest command under way."""
-        id = min(self.commands)
-        command = self.commands.pop(id)
-        outcome = outcome or self.perform(command)
-        self.agent.on_engine_result(EngineResult(id, outcome, self.owners[id]))
-        self.step()
-        return command
-
-    def perform(self, command: EngineCommand) -> EngineOutcome:
-        match command:
-            case ListContainers():
-                return Done(containers=tuple(self.containers.values()))
-            case CreateContainer(config):
-                self.containers[config.task] = ContainerInfo(f"c-{config.task}", config.task, False)
-                return Done(container=f"c-{config.task}")
-            case StartContainer(container, task):
-                self.containers[task] = ContainerInfo(container, task, True)
-                return Done(pid=7)
-            case StopContainer(container, task):
-                self.containers[task] = ContainerInfo(container, task, False, 0)
-            case RemoveContainer(_, task):
-                del self.containers[task]
-        return Done()
-
-    def work(self) -> None:
-        while self.commands:
-            self.answer()
-
-    def ready(self) -> Rig:
-        """Booted, listed, registered."""
-        self.work()
-        self.register()
-        self.assign(COMPLETE)
-        self.accept_all()
-        self.take()
-        return self
-
-    def durable(self) -> None:
-        for write in self.writes:
-            self.agent.on_written(write.token)
-
-    def accept_all(self) -> list[tuple[str, TaskStatus]]:
-        """Answer reports until none is under way."""
-        seen = []
-        while True:
-            reports = self.take(UpdateTaskStatus)
-            if not reports:
-                return seen
-            for report in reports:
-                seen += report.updates
-                self.hear(TaskStatusAccepted("s1", report.request))
-
-    def status(self, id: str = "t1") -> TaskStatus:
-        return self.agent._database.tasks[id].status
-
-    def image(self, writes: list[Write] | None = None) -> dict[str, bytes]:
-        records: list[bytes] = []
-        for write in self.writes if writes is None else writes:
-            records = [*([] if write.mode is WriteMode.REPLACE else records), *write.records]
-        return {"tasks": frame_file(tuple(records))}
-
+from tests.swarm.agent.bench import COMPLETE, INCREMENTAL, Rig, a_task
 
 # ── boot ─────────────────────────────────────────────────────────────────────────────────────
 

@@ -51,7 +51,7 @@ from simswarm.swarm.wire.control import (
     UpdateNode,
     UpdateService,
 )
-from tests.swarm.manager.test_service_validation import Bench
+from tests.swarm.manager.control_api import Bench
 from tests.swarm.manager.trio import a_service
 
 

@@ -26,7 +26,7 @@ from simswarm.swarm.wire.control import (
     ServiceResult,
     UpdateSecretOrConfig,
 )
-from tests.swarm.manager.test_service_validation import Bench
+from tests.swarm.manager.control_api import Bench
 
 PAYLOAD = b"correct horse battery staple"
 

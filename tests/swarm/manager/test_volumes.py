@@ -23,7 +23,7 @@ from simswarm.swarm.wire.control import (
     VolumeList,
     VolumeResult,
 )
-from tests.swarm.manager.test_service_validation import Bench
+from tests.swarm.manager.control_api import Bench
 
 SPEC = VolumeSpec("data", Driver("ebs"), access=AccessMode("mount"), group="fast")
 

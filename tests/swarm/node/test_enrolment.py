@@ -10,9 +10,9 @@ from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca.server import TOKEN_NEEDED
-from simswarm.swarm.model.config import Member, NodeConfig
-from simswarm.swarm.model.objects import Cluster, Node, NodeState
-from simswarm.swarm.model.specs import ClusterSpec, NodeRole
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.objects import Node, NodeState
+from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.node.credentials import IDENTITY_FILE, load_credentials
 from simswarm.swarm.node.refusals import (
     IN_A_SWARM_TEXT,
@@ -35,35 +35,7 @@ from simswarm.swarm.wire.control import (
 )
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from simswarm.worlds.sim.world import SimulatedWorld
-
-FOUNDER = NodeConfig("m1", "m1", NodeRole.MANAGER, ("m1",), (Member(1, "m1", "m1"),), True)
-
-
-def founded(**spec) -> SimulatedWorld:
-    """`docker swarm init` on m1."""
-    world = SimulatedWorld(1)
-    world.add(replace(FOUNDER, cluster=ClusterSpec(**spec)))
-    world.boot("m1")
-    world.run(2 * SECOND)
-    return world
-
-
-def cluster(world: SimulatedWorld) -> Cluster:
-    return world.host("m1").node.manager.store.find(Cluster)[0]
-
-
-def add(world: SimulatedWorld, name: str, token: str = "", **settings) -> None:
-    token = token or cluster(world).root_ca.worker_token
-    world.add(NodeConfig(name, name, NodeRole.WORKER, ("m1",), join_token=token), **settings)
-    world.boot(name)
-
-
-def run(world: SimulatedWorld, span: int) -> None:
-    world.run(world.now + span)
-
-
-def own(world: SimulatedWorld, name: str):
-    return world.host(name).node.credentials
+from tests.swarm.node.enrolment import add, cluster, founded, own, run
 
 
 def records(world: SimulatedWorld, kind: str) -> list:

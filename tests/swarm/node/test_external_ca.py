@@ -15,8 +15,7 @@ from simswarm.swarm.pki.verify import identify, verify
 from simswarm.swarm.wire.control import CallFailed, UpdateCluster
 from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
-from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
-from tests.swarm.node.test_root_rotation import ready, swarm, update
+from tests.swarm.node.enrolment import add, cluster, founded, own, ready, run, swarm, update
 from tests.swarm.pki.plain_keys import encode_key_pem
 
 URL = "https://ca.example/api/v1/cfssl/sign"

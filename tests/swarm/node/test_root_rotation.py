@@ -6,9 +6,8 @@ import pytest
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import HOUR, SECOND
-from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca.rotation import SUBSYSTEMS
-from simswarm.swarm.model.objects import Issuance, Node, NodeState
+from simswarm.swarm.model.objects import Issuance, Node
 from simswarm.swarm.node.refusals import (
     IN_A_SWARM_TEXT,
     LOCKED_LEAVES_TEXT,
@@ -34,37 +33,10 @@ from simswarm.swarm.wire.control import (
     Rotate,
     Unlocked,
     UnlockSwarm,
-    UpdateCluster,
 )
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
-from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
+from tests.swarm.node.enrolment import add, ask, cluster, founded, own, ready, run, swarm, update
 from tests.swarm.pki.plain_keys import encode_key_pem
-
-
-def ask(world, request, name="m1"):
-    answers: list = []
-    world.call(name, request, answers.append, 20 * SECOND)
-    run(world, 1 * SECOND)
-    return answers[0]
-
-
-def update(world, *rotate, **spec):
-    found = ask(world, GetCluster()).cluster
-    request = UpdateCluster(found.id, found.meta.version, replace(found.spec, **spec), rotate)
-    return ask(world, request)
-
-
-def ready(world) -> set[str]:
-    nodes = world.host("m1").node.manager.store.find(Node)
-    return {node.name for node in nodes if node.status.state is NodeState.READY}
-
-
-def swarm(workers: int = 2):
-    world = founded()
-    for number in range(workers):
-        add(world, f"w{number}")
-    run(world, 2 * SECOND)
-    return world
 
 
 def test_agt13_crt19_crt33_crt34_every_node_moves_to_the_new_root_and_none_is_cut_off():

@@ -14,7 +14,7 @@ from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.wire.control import GetCluster, Rotate, UnlockSwarm, UpdateCluster
 from simswarm.worlds.sim.world import SimulatedWorld
-from tests.swarm.node.test_enrolment import FOUNDER, own
+from tests.swarm.node.enrolment import FOUNDER, own
 
 
 class Taps:

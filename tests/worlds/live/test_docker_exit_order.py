@@ -9,7 +9,7 @@ import pytest
 from simswarm.swarm.base.engine import ContainerDied, Done, StopContainer
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.docker import TASK, DockerEngine
-from tests.worlds.live.test_docker import Bench
+from tests.worlds.live.docker_harness import Bench
 
 STOP = StopContainer("c1", "t1", SECOND)
 STOPPED = (1, Done(container="c1"))

@@ -30,7 +30,7 @@ from simswarm.swarm.wire.ca import CertificateIssued, GetRoot, RootCertificate
 from simswarm.swarm.wire.dispatcher import HeartbeatReply
 from simswarm.worlds.live.framing import MAX_WORKER_BYTES, encode_frame, hello
 from tests.swarm.pki.plain_keys import encode_key_pem
-from tests.worlds.live.test_transport import Peer, peers
+from tests.worlds.live.peers import Peer, peers
 
 NOW = time.time_ns()
 CHANCE = Entropy(9)

@@ -23,7 +23,7 @@ from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.machine.engine import LOOKUP_TIME
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import ImageBehaviour
-from tests.worlds.sim.test_engine import GRACE, Bench
+from tests.worlds.sim.engine_harness import GRACE, Bench
 
 CHECK = HealthCheck(("CMD", "curl", "localhost"), interval=SECOND, timeout=3 * SECOND)
 

@@ -23,6 +23,7 @@ from simswarm.swarm.manager.dispatcher.dispatcher import Dispatcher
 from simswarm.swarm.manager.routing import Route
 from simswarm.swarm.manager.work_queue import Leadership
 from simswarm.swarm.model.objects import Cluster, Node, NodeDescription, Task, TaskState, TaskStatus
+from simswarm.swarm.model.secrets_configs import Reference
 from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, NodeSpec, TaskSpec
 from simswarm.swarm.store import ObjectChange, Store
 from simswarm.swarm.wire import codec
@@ -255,3 +256,13 @@ def a_task(id: str, node: str, state: TaskState = TaskState.ASSIGNED, **fields) 
 
 def a_cluster(period: int) -> Cluster:
     return Cluster("c1", ClusterSpec(dispatcher_heartbeat=period))
+
+
+def a_user(id, state, *secrets, configs=()):
+    task = a_task(id, "w1", state)
+    container = replace(
+        task.spec.container,
+        secrets=tuple(Reference(secret, f"n{secret}", secret) for secret in secrets),
+        configs=tuple(Reference(config, f"n{config}", config) for config in configs),
+    )
+    return replace(task, spec=replace(task.spec, container=container))

@@ -9,7 +9,7 @@ from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.model.objects import Config, Secret, TaskState
-from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigSpec
+from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec
 from simswarm.swarm.store.tables import Tables
 from simswarm.swarm.wire.dispatcher import (
     Assignments,
@@ -18,19 +18,9 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseSecretOrConfig,
     RemoveTask,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task
+from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_user
 
 SECRETS = {id: Secret(id, SecretOrConfigSpec(f"n{id}", b"x")) for id in ("s1", "s2", "s3")}
-
-
-def a_user(id, state, *secrets, configs=()):
-    task = a_task(id, "w1", state)
-    container = replace(
-        task.spec.container,
-        secrets=tuple(Reference(secret, f"n{secret}", secret) for secret in secrets),
-        configs=tuple(Reference(config, f"n{config}", config) for config in configs),
-    )
-    return replace(task, spec=replace(task.spec, container=container))
 
 
 def a_stream(*more):
