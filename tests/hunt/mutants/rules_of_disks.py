@@ -22,8 +22,8 @@ from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.machine.files import File
 from simswarm.worlds.sim.machine.spill_file import SpillFile
 from tests.hunt.mutants.rules import rule
-from tests.swarm.manager.platter import Platter
 from tests.swarm.raft.harness import Group, member
+from tests.swarm.raftmember.manual_disk import Platter
 
 FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 

@@ -9,7 +9,7 @@ from simswarm.swarm.base.engine import ContainerLogBatch, LogLine, ReadLog
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import ContainerStatus, Task, TaskState
 from simswarm.swarm.wire.logs import LogOptions, LogSelector, PublishLogs, Subscription
-from tests.swarm.agent.bench import Desk, a_task
+from tests.swarm.agent.harness import Desk, a_task
 
 WEB = LogSelector(services=("svc",))
 HELLO = (LogLine(5, "hello"),)

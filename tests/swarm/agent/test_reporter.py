@@ -10,7 +10,7 @@ from simswarm.swarm.agent.session import REPORT_TIMER, Phase, Reporter
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.objects import TaskStatus
-from tests.swarm.agent.bench import Desk
+from tests.swarm.agent.harness import Desk
 
 
 class Line:

@@ -19,7 +19,7 @@ from simswarm.swarm.wire.dispatcher import (
     SessionRefused,
     TaskStatusAccepted,
 )
-from tests.swarm.agent.bench import Desk
+from tests.swarm.agent.harness import Desk
 
 COMPLETE, INCREMENTAL = AssignmentsKind.COMPLETE, AssignmentsKind.INCREMENTAL
 NODE = Node("n1", NodeSpec(name="w1"))

@@ -25,7 +25,7 @@ from simswarm.swarm.model.networks import Attachment
 from simswarm.swarm.model.objects import ContainerStatus, NodeDescription, TaskStatus, is_terminal
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.specs import ContainerSpec
-from tests.swarm.agent.bench import a_task
+from tests.swarm.agent.harness import a_task
 
 APPNET = Attachment("net1", "appnet", "overlay", ("10.0.1.3/24",))
 

@@ -13,7 +13,7 @@ from simswarm.swarm.base.records import frame, frame_file
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.objects import TaskStatus
-from tests.swarm.agent.bench import Desk, a_task
+from tests.swarm.agent.harness import Desk, a_task
 
 
 def image(writes: list[Write]) -> bytes:

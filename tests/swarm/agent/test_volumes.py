@@ -15,7 +15,7 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseVolume,
     VolumesReleased,
 )
-from tests.swarm.agent.bench import Rig, a_task
+from tests.swarm.agent.harness import Rig, a_task
 
 HERE, GOING = (kind("v1", "ebs", "data") for kind in (AssignVolume, ReleaseVolume))
 MOUNT, UNMOUNT = (CallVolumePlugin("ebs", act, "data") for act in ("mount", "unmount"))

@@ -27,7 +27,7 @@ from simswarm.swarm.wire.dispatcher import (
     RemoveTask,
     SessionMessage,
 )
-from tests.swarm.agent.bench import COMPLETE, INCREMENTAL, Rig, a_task
+from tests.swarm.agent.harness import COMPLETE, INCREMENTAL, Rig, a_task
 
 # ── boot ─────────────────────────────────────────────────────────────────────────────────────
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.swarm.base.engine import CallVolumePlugin, Done, Failed
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND
 from simswarm.swarm.base.volume_queue import VolumeQueue
-from tests.swarm.agent.bench import Desk
+from tests.swarm.agent.harness import Desk
 
 
 class Client(Desk):

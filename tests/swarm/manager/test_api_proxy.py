@@ -13,7 +13,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, ListServices, Result, ServiceList, ServiceResult
 from simswarm.swarm.wire.dispatcher import Heartbeat
 from simswarm.swarm.wire.forward import ForgetCall, ForwardCall, ForwardedResult
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 DEADLINE = CallFailed("deadline exceeded", "context deadline exceeded")
 

@@ -30,7 +30,7 @@ from simswarm.swarm.pki.certificates import (
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.store import Store
 from simswarm.swarm.wire import codec
-from tests.swarm.manager.dispatcher.bench import Committer, Seed
+from tests.swarm.manager.dispatcher.harness import Committer, Seed
 from tests.swarm.pki.plain_keys import encode_key_pem
 
 WALL = 1_767_225_600 * SECOND

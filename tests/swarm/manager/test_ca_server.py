@@ -38,7 +38,7 @@ from simswarm.swarm.wire.ca import (
     IssueCertificate,
     RootCertificate,
 )
-from tests.swarm.manager.dispatcher.bench import Committer, Seed
+from tests.swarm.manager.dispatcher.harness import Committer, Seed
 
 WALL = 1_767_225_600 * SECOND
 CHANCE = Entropy(1)

@@ -18,7 +18,7 @@ from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk, SnapshotStatus
 from simswarm.swarm.wire.control import ClusterResult, GetCluster, ServiceResult, UpdateCluster
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 TINY = RaftSettings(snapshot_interval=10, snapshot_keep=3, segment_bytes=600)
 

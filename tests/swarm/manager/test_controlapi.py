@@ -52,7 +52,7 @@ from simswarm.swarm.wire.control import (
     UpdateService,
 )
 from tests.swarm.manager.control_api import Bench
-from tests.swarm.manager.trio import a_service
+from tests.swarm.manager.manager_group import a_service
 
 
 @pytest.fixture

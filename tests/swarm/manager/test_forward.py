@@ -16,7 +16,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.ca import CertificateRefused, GetRoot, RootCertificate
 from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession, SessionRefused
 from simswarm.swarm.wire.forward import FromLeader, NotLeading, ToLeader
-from tests.swarm.manager.trio import Trio, identity
+from tests.swarm.manager.manager_group import Trio, identity
 
 OPEN = OpenSession("id-w1", "", NodeDescription("w1"))
 BEAT = Heartbeat("id-w1", "session-1")

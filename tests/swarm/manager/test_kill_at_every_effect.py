@@ -23,7 +23,7 @@ from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import ServiceResult
-from tests.swarm.manager.trio import Host, Trio, create
+from tests.swarm.manager.manager_group import Host, Trio, create
 
 TINY = RaftSettings(snapshot_interval=4, snapshot_keep=1, segment_bytes=400)
 Kept = Callable[[Write], bool]

@@ -6,7 +6,7 @@ from simswarm.swarm.base.effects import Channel, TimerKey
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import Cluster, Node
 from simswarm.swarm.wire.control import ListNodes
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 
 def test_loops_are_built_when_the_swarms_own_objects_are_stored():

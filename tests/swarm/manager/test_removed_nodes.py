@@ -19,8 +19,8 @@ from simswarm.swarm.wire.dispatcher import (
     UpdateTaskStatus,
 )
 from simswarm.swarm.wire.forward import ForwardCall, FromLeader, NotLeading, ToLeader
-from tests.swarm.manager.dispatcher.bench import Seed
-from tests.swarm.manager.trio import Trio, identity
+from tests.swarm.manager.dispatcher.harness import Seed
+from tests.swarm.manager.manager_group import Trio, identity
 
 OF_AGENTS = (
     OpenSession("id-w1", "s", NodeDescription("w1")),

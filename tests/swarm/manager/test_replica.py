@@ -23,7 +23,7 @@ from simswarm.swarm.store import by_name
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, ServiceResult
-from tests.swarm.manager.trio import Trio, a_service, create
+from tests.swarm.manager.manager_group import Trio, a_service, create
 
 LOG = segment_file_name(1)
 

@@ -27,7 +27,7 @@ from simswarm.swarm.store.tables import KIND_NAMES
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, NodeResult, Removed, RemoveNode, UpdateNode
 from tests.swarm.manager.control_api import Bench
-from tests.swarm.manager.trio import a_service
+from tests.swarm.manager.manager_group import a_service
 
 MANAGER, WORKER = NodeRole.MANAGER, NodeRole.WORKER
 

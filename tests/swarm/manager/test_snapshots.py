@@ -24,7 +24,7 @@ from simswarm.swarm.raftmember.snapshots import (
     split_snapshot_data,
 )
 from simswarm.swarm.store.tables import KINDS
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 MEMBERS = Membership((1, 2, 3))
 NAME = snapshot_file_name(9)

@@ -27,7 +27,7 @@ from simswarm.swarm.model.specs import Availability, Global, NodeRole, NodeSpec,
 from simswarm.swarm.store import Put, Remove, Store
 from simswarm.swarm.wire import codec
 from tests.paths import ROOT
-from tests.swarm.manager.trio import Trio, a_service, create
+from tests.swarm.manager.manager_group import Trio, a_service, create
 
 FORMAT = ROOT / "docs" / "trace-format.md"
 

@@ -11,7 +11,7 @@ from simswarm.swarm.model.config import RaftSettings
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire.control import ServiceResult
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 NAMES = ["m1", "m2", "m3"]
 names = st.sampled_from(NAMES)

@@ -19,14 +19,14 @@ from simswarm.swarm.model.volumes import (
     VolumeInfo,
     VolumeSpec,
 )
-from tests.swarm.manager.orchestrator import bench
+from tests.swarm.manager.orchestrator import harness
 
 PENDING, PUBLISHED, _, LETTING_GO = PublishState
 NEW = Volume("v1", VolumeSpec("data", Driver("ebs"), access=AccessMode("mount")))
 MADE = replace(NEW, info=VolumeInfo("data"))
 
 
-class Bench(bench.Bench):
+class Bench(harness.Bench):
     """Hands over what plugins are asked for."""
 
     def __init__(self, *items) -> None:

@@ -7,7 +7,7 @@ from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store import Store
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
 
 
 def test_mgr05_a_leader_whose_writes_reach_too_few_hands_over_and_nothing_is_lost():

@@ -10,7 +10,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.specs import ContainerSpec, Mount
-from tests.swarm.agent.bench import a_task
+from tests.swarm.agent.harness import a_task
 
 NODE = NodeDescription("host-1")
 

@@ -64,7 +64,7 @@ from simswarm.swarm.wire.dispatcher import (
 )
 from simswarm.swarm.wire.forward import ForwardCall, FromLeader, NotLeading, ToLeader
 from simswarm.swarm.wire.raft_join import JoinRaft, JoinRaftRefused
-from tests.swarm.agent.bench import a_task
+from tests.swarm.agent.harness import a_task
 from tests.swarm.node.swarm import WALL, Swarm
 
 WORKER = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))

@@ -41,9 +41,9 @@ from simswarm.swarm.raft.membership import (
     Membership,
     Transition,
 )
+from tests.swarm.raft.formatting import belonging, describe, follower, log_line, standing, texts
 from tests.swarm.raft.harness import FixedEntropy, log_of
 from tests.swarm.raft.observer import Image
-from tests.swarm.raft.words import belonging, describe, follower, log_line, standing, texts
 
 KINDS = {
     "add": ChangeKind.ADD_VOTER,

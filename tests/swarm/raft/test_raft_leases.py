@@ -10,8 +10,8 @@ import pytest
 
 from simswarm.swarm.raft import RawNode, Role, reads
 from simswarm.swarm.raft.raft import Raft
-from tests.swarm.raft.clocks import run
 from tests.swarm.raft.observer import Violated
+from tests.swarm.raft.timed_soup import run
 
 SHORT = 30_000
 

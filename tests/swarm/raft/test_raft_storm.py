@@ -6,7 +6,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.swarm.raft.storm import STORM, Storm, rage
+from tests.swarm.raft.reconfiguring_soup import STORM, Storm, rage
 
 happenings = st.lists(
     st.tuples(st.sampled_from(sorted(STORM)), st.integers(0, 1 << 12)), max_size=200

@@ -32,8 +32,8 @@ from simswarm.swarm.raft.messages import (
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.step import RULES
 from tests.swarm.raft.observer import Violated
+from tests.swarm.raft.reconfiguring_soup import rage
 from tests.swarm.raft.soup import EVENTS, stir
-from tests.swarm.raft.storm import rage
 
 SEEDS = 300
 READING = EVENTS | {"read": 20, "tick": 20, "cut": 1, "heal": 1}

@@ -9,7 +9,7 @@ from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import Now
 from simswarm.swarm.raft import ChangeKind, ConfChange, MemberChange, RequestVote, Transition
 from simswarm.swarm.raft.membership import add_learner, add_voter, remove
-from tests.swarm.manager.band import TICK, Band
+from tests.swarm.raftmember.consensus_group import TICK, Band
 
 A, B, C, D, E, F = range(1, 7)
 

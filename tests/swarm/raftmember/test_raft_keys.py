@@ -17,8 +17,8 @@ from simswarm.swarm.raft import Entry, HardState
 from simswarm.swarm.raftmember.keys import KEYS_FILE, DataKeyManager
 from simswarm.swarm.raftmember.wal import WriteAheadLog, is_segment_file, read
 from simswarm.swarm.wire import codec
-from tests.swarm.manager.platter import Platter
-from tests.swarm.manager.trio import Trio, create
+from tests.swarm.manager.manager_group import Trio, create
+from tests.swarm.raftmember.manual_disk import Platter
 
 UNLOCK, OTHER = b"u" * 32, b"o" * 32
 ENTRIES = tuple(Entry(1, number, b"MARKER %d" % number) for number in range(1, 7))

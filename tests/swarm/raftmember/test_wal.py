@@ -27,7 +27,7 @@ from simswarm.swarm.raftmember.wal import (
     segment_file_name,
 )
 from simswarm.swarm.wire import codec
-from tests.swarm.manager.platter import Platter
+from tests.swarm.raftmember.manual_disk import Platter
 
 FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 KEY = b"k" * 32

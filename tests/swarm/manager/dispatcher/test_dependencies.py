@@ -18,7 +18,7 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseSecretOrConfig,
     RemoveTask,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_user
+from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_user
 
 SECRETS = {id: Secret(id, SecretOrConfigSpec(f"n{id}", b"x")) for id in ("s1", "s2", "s3")}
 

@@ -17,7 +17,7 @@ from simswarm.swarm.wire.dispatcher import (
     RemoveTask,
     SessionRefused,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task
+from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_task
 
 BATCH = 100 * MILLISECOND
 

@@ -19,7 +19,7 @@ from simswarm.swarm.wire.dispatcher import (
     SessionRefused,
     UpdateTaskStatus,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_cluster, a_node, a_task, describe
+from tests.swarm.manager.dispatcher.harness import Bench, a_cluster, a_node, a_task, describe
 
 UNKNOWN = 'Node moved to "unknown" state due to leadership change in cluster'
 PERIODS = (4_500 * MILLISECOND, 5_500 * MILLISECOND)

@@ -9,7 +9,7 @@ from simswarm.swarm.base.errors import NotLeader
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.model.objects import TaskState, TaskStatus
 from simswarm.swarm.wire.dispatcher import SessionRefused, TaskStatusAccepted, UpdateTaskStatus
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task
+from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_task
 
 BATCH = 100 * MILLISECOND
 

@@ -24,7 +24,7 @@ from simswarm.swarm.wire.logs import (
     Subscription,
     Unsubscribe,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task, describe
+from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_task, describe
 
 WEB = LogSelector(services=("svc",))
 FOLLOW = LogOptions(follow=True)

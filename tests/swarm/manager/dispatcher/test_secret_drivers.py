@@ -15,7 +15,7 @@ from simswarm.swarm.wire.dispatcher import (
     AssignTask,
     ReleaseSecretOrConfig,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_user
+from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_user
 
 PENDING, ASSIGNED, FAILED = TaskState.PENDING, TaskState.ASSIGNED, TaskState.FAILED
 STORED = Secret("s0", SecretOrConfigSpec("stored", b"x"))

@@ -23,7 +23,7 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseVolume,
     VolumesReleased,
 )
-from tests.swarm.manager.dispatcher.bench import Bench, a_node
+from tests.swarm.manager.dispatcher.harness import Bench, a_node
 
 PENDING, PUBLISHED, TO_RELEASE, RELEASED = PublishState
 SECRET = Secret("s1", SecretOrConfigSpec("key", b"x"))

@@ -23,7 +23,7 @@ from simswarm.swarm.model.networks import (
 from simswarm.swarm.model.objects import Network, Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import ClusterSpec, EndpointMode, EndpointSpec, Port
 from tests.check.watch import Watch
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
 
 NEW, PENDING, RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.RUNNING
 INGRESS = Network("ingress", NetworkSpec("ingress", ingress=True))

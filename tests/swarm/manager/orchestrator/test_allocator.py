@@ -7,7 +7,7 @@ import pytest
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.model.objects import Task, TaskState
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, service, task
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, service, task
 
 NEW, PENDING = TaskState.NEW, TaskState.PENDING
 

@@ -7,7 +7,7 @@ from simswarm.swarm.manager.orchestrator.enforcers import ConstraintEnforcer
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Availability, GenericResource, NodeRole, Placement, Resources
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
 
 RUNNING, REJECTED = TaskState.RUNNING, TaskState.REJECTED
 

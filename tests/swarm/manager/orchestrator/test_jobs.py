@@ -16,7 +16,7 @@ from simswarm.swarm.model.specs import (
     RestartCondition,
     RestartPolicy,
 )
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
 
 COMPLETE, FAILED, REMOVE = TaskState.COMPLETE, TaskState.FAILED, TaskState.REMOVE
 

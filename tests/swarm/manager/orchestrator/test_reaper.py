@@ -9,7 +9,15 @@ from simswarm.swarm.manager.orchestrator.reaper import TaskReaper
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
 from simswarm.swarm.model.objects import Cluster, JobStatus, Service, Task, TaskState
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, RestartPolicy
-from tests.swarm.manager.orchestrator.bench import START, Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    START,
+    Bench,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 RUNNING, NEW, ASSIGNED = TaskState.RUNNING, TaskState.NEW, TaskState.ASSIGNED
 SHUTDOWN, REMOVE, FAILED = TaskState.SHUTDOWN, TaskState.REMOVE, TaskState.FAILED

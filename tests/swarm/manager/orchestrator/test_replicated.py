@@ -15,7 +15,15 @@ from simswarm.swarm.model.specs import (
     RestartCondition,
     RestartPolicy,
 )
-from tests.swarm.manager.orchestrator.bench import START, Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    START,
+    Bench,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 RUNNING, READY, NEW = TaskState.RUNNING, TaskState.READY, TaskState.NEW
 SHUTDOWN, REMOVE, FAILED = TaskState.SHUTDOWN, TaskState.REMOVE, TaskState.FAILED

@@ -12,7 +12,15 @@ from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrato
 from simswarm.swarm.manager.orchestrator.restart import RestartHistory
 from simswarm.swarm.model.objects import Meta, Node, NodeState, NodeStatus, Task, TaskState
 from simswarm.swarm.model.specs import Availability, RestartCondition, RestartPolicy
-from tests.swarm.manager.orchestrator.bench import START, Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    START,
+    Bench,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 RUNNING, READY, FAILED = TaskState.RUNNING, TaskState.READY, TaskState.FAILED
 SHUTDOWN = TaskState.SHUTDOWN

@@ -20,7 +20,7 @@ from simswarm.swarm.manager.orchestrator.tasks import (
 )
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Global, GlobalJob, Replicated, ReplicatedJob
-from tests.swarm.manager.orchestrator.bench import service, task
+from tests.swarm.manager.orchestrator.harness import service, task
 
 RUNNING = TaskState.RUNNING
 WEB = service()

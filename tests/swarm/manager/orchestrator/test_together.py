@@ -26,7 +26,7 @@ from simswarm.swarm.model.specs import (
     UpdateOrder,
 )
 from simswarm.swarm.store import Tx
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service, spec
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec
 
 RUNNING, SHUTDOWN = TaskState.RUNNING, TaskState.SHUTDOWN
 NODES = ("n1", "n2", "n3", "n4")

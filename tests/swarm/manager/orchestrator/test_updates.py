@@ -22,7 +22,7 @@ from simswarm.swarm.model.specs import (
     UpdateConfig,
     UpdateOrder,
 )
-from tests.swarm.manager.orchestrator.bench import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
 
 RUNNING, READY, FAILED = TaskState.RUNNING, TaskState.READY, TaskState.FAILED
 SHUTDOWN = TaskState.SHUTDOWN

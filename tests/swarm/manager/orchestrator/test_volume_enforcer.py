@@ -15,7 +15,7 @@ from simswarm.swarm.model.volumes import (
     VolumeInfo,
     VolumeSpec,
 )
-from tests.swarm.manager.orchestrator.bench import Bench, service, task
+from tests.swarm.manager.orchestrator.harness import Bench, service, task
 
 RUNNING, REJECTED = TaskState.RUNNING, TaskState.REJECTED
 

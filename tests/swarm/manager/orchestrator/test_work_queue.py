@@ -9,7 +9,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import NotLeader
 from simswarm.swarm.manager.work_queue import MAX_BATCH_BYTES, Batch, Leadership, StagedLoop
 from simswarm.swarm.store import ObjectChange, Store
-from tests.swarm.manager.orchestrator.bench import START, Bench, service, spec, task
+from tests.swarm.manager.orchestrator.harness import START, Bench, service, spec, task
 
 WEB = service()
 

@@ -34,7 +34,7 @@ from simswarm.swarm.model.specs import (
     Resources,
 )
 from simswarm.swarm.store import Created
-from tests.swarm.manager.orchestrator.bench import Bench, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, node, service, spec, task
 
 PENDING, ASSIGNED, RUNNING = TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 SHUTDOWN, FAILED = TaskState.SHUTDOWN, TaskState.FAILED

@@ -13,7 +13,7 @@ from simswarm.swarm.manager.scheduler.tracker import Tracker
 from simswarm.swarm.model.objects import Node, Task, TaskState
 from simswarm.swarm.model.specs import GenericResource, Resources
 from simswarm.swarm.store import Change, Tx
-from tests.swarm.manager.orchestrator.bench import Bench, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import Bench, node, service, spec, task
 
 LIVE = [TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING]
 LATER = [*LIVE, TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED]

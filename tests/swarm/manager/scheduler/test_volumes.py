@@ -21,7 +21,7 @@ from simswarm.swarm.model.volumes import (
     VolumeSpec,
     is_reachable,
 )
-from tests.swarm.manager.orchestrator.bench import Bench, node, service, task
+from tests.swarm.manager.orchestrator.harness import Bench, node, service, task
 
 PENDING, ASSIGNED, RUNNING = TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 PUBLISHED = PublishState.PUBLISHED
