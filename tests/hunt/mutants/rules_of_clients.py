@@ -18,7 +18,7 @@ from simswarm.swarm.raft.messages import ReadProbeReply, RequestVoteReply
 from simswarm.swarm.raft.ready import NO_LEASE
 from simswarm.swarm.raft.sessions import SessionTable, Verdict
 from tests.hunt.mutants.rules import rule
-from tests.swarm.raft.harness import Group, drain, member, say, settle
+from tests.swarm.raft.harness import Group, deliver, drain, member, settle
 
 
 def leading(size=3, **settings):
@@ -34,7 +34,7 @@ def new_leader():
     node = member(1, (1, 2, 3), terms=(1, 1))
     node.campaign()
     drain(node)
-    say(node, RequestVoteReply(node.raft.term, 2, 1, True))
+    deliver(node, RequestVoteReply(node.raft.term, 2, 1, True))
     return node
 
 

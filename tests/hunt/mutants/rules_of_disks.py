@@ -23,7 +23,7 @@ from simswarm.worlds.sim.machine.files import File
 from simswarm.worlds.sim.machine.spill_file import SpillFile
 from tests.hunt.mutants.rules import rule
 from tests.swarm.raft.harness import Group, member
-from tests.swarm.raftmember.manual_disk import Platter
+from tests.swarm.raftmember.manual_disk import ManualDisk
 
 FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 
@@ -34,14 +34,14 @@ def entry(term, index):
 
 def written(*batches, limit=1 << 20):
     """The files after these batches, all of them durable: (entries, hard state) each."""
-    out, platter = Outbox(codec.encode, Now(0, 0)), Platter()
+    out, disk = Outbox(codec.encode, Now(0, 0)), ManualDisk()
     wal = WriteAheadLog(out, limit=limit)
     for entries, hard in batches:
         wal.append(entries, hard)
-        platter.take(out.drain())
-        while platter.waiting:
-            wal.on_write_completed(platter.end().token)
-    return platter.files
+        disk.take(out.drain())
+        while disk.waiting:
+            wal.on_write_completed(disk.complete_write().token)
+    return disk.files
 
 
 def prefixes(files: dict[str, list[bytes]]) -> Iterator[dict[str, bytes]]:
@@ -119,13 +119,13 @@ def a_removed_member_stays_away():
 
 @rule("N10")
 def a_crash_leaves_the_old_snapshot_or_the_new_one():
-    out, platter = Outbox(codec.encode, Now(0, 0)), Platter()
+    out, disk = Outbox(codec.encode, Now(0, 0)), ManualDisk()
     snapshots = Snapshotter({}, NoEncryption(), out, TimerKey("manager", 1, "t"), 0, 0)
     snapshots._write_snapshot(Snapshot(5, 1, Membership((1,)), b"state"), _SnapshotOrigin.LEADER)
-    platter.take(out.drain())
-    while platter.waiting:
-        platter.end()
-        read_snapshot(platter.image(), PLAIN)
+    disk.take(out.drain())
+    while disk.waiting:
+        disk.complete_write()
+        read_snapshot(disk.image(), PLAIN)
     return True
 
 

@@ -18,7 +18,7 @@ from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raftmember.wal import WriteAheadLog, read
 from simswarm.swarm.wire import codec
 from tests.hunt.mutants.rules import rule
-from tests.swarm.raft.harness import Group, drain, member, say, settle
+from tests.swarm.raft.harness import Group, deliver, drain, member, settle
 
 
 def granted(messages, source=None):
@@ -86,7 +86,7 @@ def an_old_grant_counts_for_nothing():
 @rule("E08")
 def asking_first_keeps_the_vote():
     node = member(pre_vote=True)
-    say(node, RequestVote(1, 2, 1, 0, 0))
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
     node.campaign()
     return node.raft.vote == 2
 
@@ -95,7 +95,7 @@ def asking_first_keeps_the_vote():
 def a_pre_vote_elects_nobody():
     node = member(1, (1, 2, 3, 4, 5), pre_vote=True)
     node.campaign()
-    say(node, *(PreVoteReply(1, peer, 1, True) for peer in (2, 3)))
+    deliver(node, *(PreVoteReply(1, peer, 1, True) for peer in (2, 3)))
     for peer in (4, 5):
         node.step(PreVoteReply(1, peer, 1, True))
     return node.raft.role is Role.CANDIDATE
@@ -113,19 +113,19 @@ def learners_are_not_asked():
 
 @rule("E22")
 def a_log_that_is_behind_gets_no_vote():
-    return granted(say(member(terms=(1, 1)), RequestVote(2, 2, 1, 1, 1))) == [False]
+    return granted(deliver(member(terms=(1, 1)), RequestVote(2, 2, 1, 1, 1))) == [False]
 
 
 @rule("E23")
 def the_later_term_wins():
-    return granted(say(member(terms=(1, 2)), RequestVote(3, 2, 1, 5, 1))) == [False]
+    return granted(deliver(member(terms=(1, 2)), RequestVote(3, 2, 1, 5, 1))) == [False]
 
 
 @rule("E24")
 def one_vote_a_term():
     node = member()
-    say(node, RequestVote(1, 2, 1, 0, 0))
-    return granted(say(node, RequestVote(1, 3, 1, 0, 0))) == [False]
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
+    return granted(deliver(node, RequestVote(1, 3, 1, 0, 0))) == [False]
 
 
 @rule("E25")
@@ -144,7 +144,7 @@ def a_campaign_is_on_disk_before_its_requests():
 
 @rule("E27")
 def a_candidate_votes_for_itself_alone():
-    return granted(say(candidate(), RequestVote(1, 2, 1, 0, 0))) == [False]
+    return granted(deliver(candidate(), RequestVote(1, 2, 1, 0, 0))) == [False]
 
 
 @rule("E28")
@@ -166,24 +166,24 @@ def half_is_no_majority():
 def granting_a_pre_vote_calms_nobody():
     node = member(pre_vote=True)
     node.tick()
-    answers = granted(say(node, PreVote(1, 2, 1, 0, 0)))
+    answers = granted(deliver(node, PreVote(1, 2, 1, 0, 0)))
     return answers == [True] and node.raft.election_elapsed == 1
 
 
 @rule("E12")
 def a_pre_vote_of_a_smaller_term_is_answered():
-    return granted(say(member(term=3), PreVote(2, 2, 1, 0, 0))) == [False]
+    return granted(deliver(member(term=3), PreVote(2, 2, 1, 0, 0))) == [False]
 
 
 @rule("E13")
 def an_old_leader_hears_of_the_term():
-    return [m.term for m in say(member(term=3), LeaderHeartbeat(2, 2, 1, 0))] == [3]
+    return [m.term for m in deliver(member(term=3), LeaderHeartbeat(2, 2, 1, 0))] == [3]
 
 
 @rule("E14")
 def a_live_leaders_followers_keep_their_term():
     node = member()
-    say(node, LeaderHeartbeat(1, 2, 1, 0), RequestVote(5, 3, 1, 9, 4))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0), RequestVote(5, 3, 1, 9, 4))
     return node.raft.term == 1
 
 
@@ -195,7 +195,7 @@ def election_timeout_is_random():
 @rule("E18")
 def a_learner_answers_vote_requests():
     node = member(4, (1, 2, 3), dynamic=True, terms=(1,))
-    return granted(say(node, RequestVote(2, 2, 4, 5, 1))) == [True]
+    return granted(deliver(node, RequestVote(2, 2, 4, 5, 1))) == [True]
 
 
 @rule("E20")
@@ -209,8 +209,8 @@ def a_leader_that_is_asked_to_stand_leads_on():
 @rule("E21")
 def the_same_candidate_gets_the_same_answer():
     node = member()
-    say(node, RequestVote(1, 2, 1, 0, 0))
-    return granted(say(node, RequestVote(1, 2, 1, 0, 0))) == [True]
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
+    return granted(deliver(node, RequestVote(1, 2, 1, 0, 0))) == [True]
 
 
 @rule("E29")
@@ -232,27 +232,27 @@ def a_candidate_follows_the_winner():
 @rule("E31")
 def no_pre_vote_against_a_live_leader():
     node = member(pre_vote=True)
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
-    return granted(say(node, PreVote(2, 3, 1, 9, 1))) == [False]
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
+    return granted(deliver(node, PreVote(2, 3, 1, 9, 1))) == [False]
 
 
 @rule("E32")
 def refusing_calms_nobody():
     node = member(terms=(1, 1))
     node.tick()
-    say(node, RequestVote(1, 2, 1, 0, 0))
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
     return node.raft.election_elapsed == 1
 
 
 @rule("E33")
 def a_new_term_begins_without_a_vote():
     node = member()
-    say(node, RequestVote(1, 2, 1, 0, 0))
-    return granted(say(node, RequestVote(2, 3, 1, 0, 0))) == [True]
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
+    return granted(deliver(node, RequestVote(2, 3, 1, 0, 0))) == [True]
 
 
 @rule("E34")
 def a_transfer_skips_the_pre_vote():
     node = member(term=1, pre_vote=True)
-    say(node, TimeoutNow(1, 2, 1))
+    deliver(node, TimeoutNow(1, 2, 1))
     return node.raft.role is Role.CANDIDATE

@@ -30,14 +30,14 @@ from simswarm.swarm.raft.progress import Progress, ProgressState
 from simswarm.swarm.raft.quorum import VoteResult
 from simswarm.swarm.raftmember.snapshots import SnapshotReceiver, split_snapshot
 from tests.hunt.mutants.rules import rule
-from tests.swarm.raft.harness import FixedEntropy, Group, drain, log_of, member, say, settle
+from tests.swarm.raft.harness import FixedEntropy, Group, build_log, deliver, drain, member, settle
 
 US = Membership((1, 2, 3))
 
 
 def install(node, index, term, *, leader_term=9):
     snapshot = Snapshot(index, term, US, b"state")
-    return say(node, InstallSnapshot(leader_term, 2, 1, snapshot))
+    return deliver(node, InstallSnapshot(leader_term, 2, 1, snapshot))
 
 
 def applied(*terms, **settings):
@@ -57,7 +57,7 @@ def alone(terms=(), **settings):
     node = member(1, (1, 2, 3), terms=terms, **settings)
     node.campaign()
     drain(node)
-    say(node, RequestVoteReply(node.raft.term, 2, 1, True))
+    deliver(node, RequestVoteReply(node.raft.term, 2, 1, True))
     return node
 
 
@@ -98,13 +98,13 @@ def the_beginning_is_compacted():
     node = applied(1, 1, 1)
     node.make_snapshot(b"x")
     node.compact(2)
-    say(node, AppendEntries(1, 2, 1, 0, 0, 0, log_of((1,))))
+    deliver(node, AppendEntries(1, 2, 1, 0, 0, 0, build_log((1,))))
     return node.raft.last_index == 3
 
 
 @rule("N06")
 def the_last_compacted_term_is_known():
-    log = Log(log_of((1, 2, 2)), committed=2, applied=2)
+    log = Log(build_log((1, 2, 2)), committed=2, applied=2)
     log.compact(2)
     return log.term_at(2) == 2
 
@@ -236,14 +236,14 @@ def leaving_is_tried_again():
 def a_removed_leader_steps_down():
     group = leading(dynamic=True)
     group[1].propose_conf_change(remove(1))
-    group.pump()
+    group.deliver_all()
     return group[1].raft.role is Role.FOLLOWER
 
 
 @rule("M09")
 def a_stranger_disturbs_nobody():
     node = member(dynamic=True)
-    say(node, LeaderHeartbeat(1, 2, 1, 0), RequestVote(5, 9, 1, 9, 4))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0), RequestVote(5, 9, 1, 9, 4))
     return node.raft.term == 1
 
 

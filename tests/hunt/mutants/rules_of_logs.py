@@ -12,11 +12,11 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.progress import Progress
 from tests.hunt.mutants.rules import rule
-from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle, terms_of
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, list_terms, member, settle
 
 
 def entries(*terms, first=1):
-    return tuple(replace(e, index=e.index + first - 1) for e in log_of(terms))
+    return tuple(replace(e, index=e.index + first - 1) for e in build_log(terms))
 
 
 def leading(size=3, **settings):
@@ -33,45 +33,45 @@ def alone(terms=(), **settings):
     node.campaign()
     drain(node)
     term = node.raft.term
-    return node, say(node, RequestVoteReply(term, 2, 1, True))
+    return node, deliver(node, RequestVoteReply(term, 2, 1, True))
 
 
 @rule("R01")
 def an_old_append_cuts_nothing():
     node = member(terms=(1, 1, 1))
-    say(node, AppendEntries(1, 2, 1, 0, 0, 0, entries(1)))
-    return terms_of(node) == [1, 1, 1]
+    deliver(node, AppendEntries(1, 2, 1, 0, 0, 0, entries(1)))
+    return list_terms(node) == [1, 1, 1]
 
 
 @rule("R02")
 def a_previous_entry_of_another_term_is_refused():
-    (answer,) = say(member(terms=(1, 1)), AppendEntries(3, 2, 1, 2, 2, 0, entries(3, first=3)))
+    (answer,) = deliver(member(terms=(1, 1)), AppendEntries(3, 2, 1, 2, 2, 0, entries(3, first=3)))
     return answer.rejected
 
 
 @rule("R03")
 def commit_goes_no_further_than_what_was_proved():
     node = member(terms=(1, 1))
-    say(node, AppendEntries(2, 2, 1, 1, 1, 5))
+    deliver(node, AppendEntries(2, 2, 1, 1, 1, 5))
     return node.raft.commit == 1
 
 
 @rule("R04")
 def an_acknowledgement_names_what_was_proved():
-    (answer,) = say(member(terms=(1, 1)), AppendEntries(2, 2, 1, 1, 1, 0))
+    (answer,) = deliver(member(terms=(1, 1)), AppendEntries(2, 2, 1, 1, 1, 0))
     return answer.index == 1
 
 
 @rule("R06")
 def an_earlier_terms_entry_waits_for_one_of_its_own():
     node, _ = alone(terms=(1, 1))
-    say(node, AppendEntriesReply(2, 2, 1, 2))
+    deliver(node, AppendEntriesReply(2, 2, 1, 2))
     return node.raft.commit == 0
 
 
 @rule("R11")
 def what_is_cut_is_gone():
-    log = Log(log_of((1, 1, 1)))
+    log = Log(build_log((1, 1, 1)))
     log.merge(entries(2, first=2))
     log.check_invariants()
     return log.last_index == 2
@@ -91,8 +91,8 @@ def a_heartbeat_tells_what_the_follower_holds():
 @rule("R17")
 def what_conflicts_goes():
     node = member(terms=(1, 1))
-    say(node, AppendEntries(2, 2, 1, 1, 1, 0, entries(2, first=2)))
-    return terms_of(node) == [1, 2]
+    deliver(node, AppendEntries(2, 2, 1, 1, 1, 0, entries(2, first=2)))
+    return list_terms(node) == [1, 2]
 
 
 @rule("R20")
@@ -107,7 +107,7 @@ def one_of_five_commits_nothing():
 @rule("R21")
 def an_old_terms_append_is_refused():
     node = member(term=3)
-    say(node, AppendEntries(2, 2, 1, 0, 0, 0, entries(1)))
+    deliver(node, AppendEntries(2, 2, 1, 0, 0, 0, entries(1)))
     return node.raft.last_index == 0
 
 
@@ -148,8 +148,8 @@ def a_full_window_probes():
     group = leading(max_inflight=1)
     group.isolate(2)
     group[1].propose(b"x")
-    group.pump()
-    sent = say(group[1], LeaderHeartbeatReply(1, 2, 1))
+    group.deliver_all()
+    sent = deliver(group[1], LeaderHeartbeatReply(1, 2, 1))
     return any(isinstance(m, AppendEntries) for m in sent)
 
 
@@ -166,7 +166,7 @@ def probes_after_divergence():
     node, first = alone(terms=(1, 2, 2, 2, 2))
     (probe,) = [m for m in first if isinstance(m, AppendEntries) and m.target == 2]
     rejection = AppendEntriesReply(node.raft.term, 2, 1, probe.previous_index, True, 4, 1)
-    return [m.previous_index for m in say(node, rejection) if isinstance(m, AppendEntries)]
+    return [m.previous_index for m in deliver(node, rejection) if isinstance(m, AppendEntries)]
 
 
 @rule("R15")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.effects import (
@@ -56,8 +56,8 @@ CONFIG = NodeConfig(
 )
 
 
-class Desk:
-    """Takes effects apart and lets time pass."""
+class AgentHarness:
+    """An outbox with a manual clock, whose effects are recorded by kind."""
 
     def __init__(self) -> None:
         self.out = Outbox(codec.encode, Now(START, START))
@@ -90,7 +90,7 @@ class Desk:
                     raise AssertionError(effect)
         return effects
 
-    def pass_time(self, span: int) -> None:
+    def advance(self, span: int) -> None:
         now = self.out.now.mono + span
         self.out.now = Now(now, now)
 
@@ -99,7 +99,7 @@ class Desk:
         return [message for _, message, _ in sent if kind is None or isinstance(message, kind)]
 
 
-def a_task(
+def build_task(
     id: str = "t1",
     state: TaskState = TaskState.ASSIGNED,
     desired: TaskState = TaskState.RUNNING,
@@ -122,16 +122,8 @@ def a_task(
     )
 
 
-def listed(*infos: ContainerInfo) -> Done:
-    return Done(containers=tuple(infos))
-
-
-def commands(desk: Desk) -> Sequence[EngineCommand]:
-    return tuple(desk.commands.values())
-
-
-class Rig(Desk):
-    """One agent; its disk and engine are the test's."""
+class WorkerHarness(AgentHarness):
+    """A complete agent, whose disk, engine and dispatcher the test controls."""
 
     def __init__(
         self,
@@ -152,7 +144,7 @@ class Rig(Desk):
         self.drain()
         self.agent.check_invariants()
 
-    def hear(self, message) -> None:
+    def deliver(self, message) -> None:
         self.agent.deliver("m1", message)
         self.step()
 
@@ -160,13 +152,13 @@ class Rig(Desk):
         self.results = 1 if kind is COMPLETE else self.results + 1
         applies_to = "" if kind is COMPLETE else str(self.results - 1)
         wrapped = tuple(c if isinstance(c, RemoveTask) else AssignTask(c) for c in changes)
-        self.hear(Assignments("s1", kind, applies_to, str(self.results), wrapped))
+        self.deliver(Assignments("s1", kind, applies_to, str(self.results), wrapped))
 
     def register(self) -> None:
-        self.hear(SessionMessage("s1", Node("n1", NodeSpec(name="w1")), (("m1", 10),)))
+        self.deliver(SessionMessage("s1", Node("n1", NodeSpec(name="w1")), (("m1", 10),)))
 
-    def answer(self, outcome: EngineOutcome | None = None) -> EngineCommand:
-        """End the oldest command under way."""
+    def complete_command(self, outcome: EngineOutcome | None = None) -> EngineCommand:
+        """Complete the oldest pending engine command, and return it."""
         id = min(self.commands)
         command = self.commands.pop(id)
         outcome = outcome or self.perform(command)
@@ -190,25 +182,25 @@ class Rig(Desk):
                 del self.containers[task]
         return Done()
 
-    def work(self) -> None:
+    def complete_all_commands(self) -> None:
         while self.commands:
-            self.answer()
+            self.complete_command()
 
-    def ready(self) -> Rig:
-        """Booted, listed, registered."""
-        self.work()
+    def start(self) -> WorkerHarness:
+        """Complete the agent's startup: list containers, register, and assign no tasks."""
+        self.complete_all_commands()
         self.register()
         self.assign(COMPLETE)
         self.accept_all()
         self.take()
         return self
 
-    def durable(self) -> None:
+    def complete_writes(self) -> None:
         for write in self.writes:
             self.agent.on_written(write.token)
 
     def accept_all(self) -> list[tuple[str, TaskStatus]]:
-        """Answer reports until none is under way."""
+        """Acknowledge status reports until none is pending, and return their updates."""
         seen = []
         while True:
             reports = self.take(UpdateTaskStatus)
@@ -216,7 +208,7 @@ class Rig(Desk):
                 return seen
             for report in reports:
                 seen += report.updates
-                self.hear(TaskStatusAccepted("s1", report.request))
+                self.deliver(TaskStatusAccepted("s1", report.request))
 
     def status(self, id: str = "t1") -> TaskStatus:
         return self.agent._database.tasks[id].status

@@ -19,13 +19,13 @@ from simswarm.swarm.wire.dispatcher import (
     SessionRefused,
     TaskStatusAccepted,
 )
-from tests.swarm.agent.harness import Desk
+from tests.swarm.agent.harness import AgentHarness
 
 COMPLETE, INCREMENTAL = AssignmentsKind.COMPLETE, AssignmentsKind.INCREMENTAL
 NODE = Node("n1", NodeSpec(name="w1"))
 
 
-class Stage(Desk):
+class Stage(AgentHarness):
     """A session, and what its owner was told."""
 
     def __init__(self, *managers: str, local: str | None = None, seed: int = 1) -> None:
@@ -68,7 +68,7 @@ class Stage(Desk):
 
     def fire(self) -> None:
         at = self.timers.pop(SESSION_TIMER)
-        self.pass_time(at - self.out.now.mono)
+        self.advance(at - self.out.now.mono)
         self.session.on_timer()
         self.drain()
 

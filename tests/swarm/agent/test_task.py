@@ -25,7 +25,7 @@ from simswarm.swarm.model.networks import Attachment
 from simswarm.swarm.model.objects import ContainerStatus, NodeDescription, TaskStatus, is_terminal
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.specs import ContainerSpec
-from tests.swarm.agent.harness import a_task
+from tests.swarm.agent.harness import build_task
 
 APPNET = Attachment("net1", "appnet", "overlay", ("10.0.1.3/24",))
 
@@ -44,7 +44,7 @@ class Shop:
         self.gone = False
         self.unbound = False
         self.now = 100
-        self.manager = TaskManager(self, task or a_task())
+        self.manager = TaskManager(self, task or build_task())
         self.manager.adopt(found)
         self.manager.advance()
 
@@ -167,14 +167,14 @@ def test_agt07_agt08_task_goes_all_the_way_to_running():
 def test_container_is_named_after_service_slot_and_task():
     (_, create) = Shop().until(CreateContainer).asked
     assert create.config.name == "web.1.t1"
-    (_, create) = Shop(a_task(slot=0)).until(CreateContainer).asked
+    (_, create) = Shop(build_task(slot=0)).until(CreateContainer).asked
     assert create.config.name == "web.n1.t1"
     assert create.config.slot is None
     assert ("com.docker.swarm.task.id", "t1") in create.config.labels
 
 
 def test_task_with_desired_state_ready_waits_and_then_continues():
-    shop = Shop(a_task(desired=S.READY))
+    shop = Shop(build_task(desired=S.READY))
     shop.answer()
     shop.answer()
     assert shop.status.state == S.READY
@@ -185,7 +185,7 @@ def test_task_with_desired_state_ready_waits_and_then_continues():
 
 
 def test_desired_state_that_rises_during_the_pull_does_not_pull_again():
-    shop = Shop(a_task(desired=S.READY))
+    shop = Shop(build_task(desired=S.READY))
     shop.want(S.RUNNING)
     assert shop.cancelled == []
     shop.answer()
@@ -309,7 +309,7 @@ def test_running_container_that_turns_unhealthy_is_stopped(died, ends):
 
 
 def test_agt10_shutdown_stops_with_the_grace_period_and_records_the_exit_code():
-    shop = Shop(a_task(container=ContainerSpec("web:1", stop_grace=3 * SECOND))).up()
+    shop = Shop(build_task(container=ContainerSpec("web:1", stop_grace=3 * SECOND))).up()
     shop.want(S.SHUTDOWN)
     assert not shop.running
     assert shop.wait() == 1 * SECOND
@@ -340,7 +340,7 @@ def test_exit_code_reported_after_the_stop_is_added():
 
 
 def test_shutdown_of_a_task_without_container_needs_no_engine():
-    shop = Shop(a_task(desired=S.SHUTDOWN))
+    shop = Shop(build_task(desired=S.SHUTDOWN))
     assert states(shop) == [S.SHUTDOWN]
     assert shop.asked == []
 
@@ -389,7 +389,7 @@ def test_agt10_ended_task_is_not_touched_by_shutdown():
 
 
 def test_container_keeps_running_for_two_seconds_after_its_task_is_removed_from_dns():
-    shop = Shop(a_task(networks=(APPNET,))).up()
+    shop = Shop(build_task(networks=(APPNET,))).up()
     shop.want(S.SHUTDOWN)
     assert shop.wait() == 1 * SECOND
     shop.want(S.REMOVE)
@@ -409,21 +409,21 @@ def test_container_keeps_running_for_two_seconds_after_its_task_is_removed_from_
     ],
 )
 def test_every_network_has_dns_names_except_the_default_bridge(name, driver, waits):
-    shop = Shop(a_task(networks=(Attachment("net1", name, driver),))).up()
+    shop = Shop(build_task(networks=(Attachment("net1", name, driver),))).up()
     shop.manager.remove()
     assert (shop.pause == 2 * SECOND) is waits
     assert isinstance(shop.asks, StopContainer) is not waits
 
 
 def test_unhealthy_container_is_removed_from_dns_before_it_is_stopped():
-    shop = Shop(a_task(networks=(APPNET,))).up()
+    shop = Shop(build_task(networks=(APPNET,))).up()
     shop.manager.on_unhealthy()
     assert shop.wait() == 2 * SECOND
     assert isinstance(shop.asks, StopContainer)
 
 
 def test_container_that_has_ended_is_removed_two_seconds_late_too():
-    shop = Shop(a_task(networks=(APPNET,))).up()
+    shop = Shop(build_task(networks=(APPNET,))).up()
     shop.manager.on_died(1, "")
     assert (shop.status.state, shop.pause) == (S.FAILED, None)
     shop.manager.remove()
@@ -432,7 +432,7 @@ def test_container_that_has_ended_is_removed_two_seconds_late_too():
 
 
 def test_node_that_leaves_removes_its_tasks_at_once():
-    shop = Shop(a_task(networks=(APPNET,))).up()
+    shop = Shop(build_task(networks=(APPNET,))).up()
     shop.manager.remove(at_once=True)
     assert isinstance(shop.asks, StopContainer)
 
@@ -442,7 +442,7 @@ def test_node_that_leaves_removes_its_tasks_at_once():
 
 @pytest.mark.parametrize("is_updated_first", [False, True])
 def test_repeated_start_neither_waits_for_health_nor_publishes_the_task(is_updated_first):
-    shop = Shop(a_task(networks=(APPNET,))).until(StartContainer)
+    shop = Shop(build_task(networks=(APPNET,))).until(StartContainer)
     steps = [lambda: shop.manager.on_health_check_pending(7), shop.renew]
     for step in reversed(steps) if is_updated_first else steps:
         step()
@@ -456,7 +456,7 @@ def test_repeated_start_neither_waits_for_health_nor_publishes_the_task(is_updat
 
 
 def test_start_without_a_health_check_is_not_interrupted():
-    shop = Shop(a_task(networks=(APPNET,))).until(StartContainer)
+    shop = Shop(build_task(networks=(APPNET,))).until(StartContainer)
     shop.renew()
     assert (shop.cancelled, shop.pause) == ([], None)
     assert shop.up().manager.is_running
@@ -480,7 +480,9 @@ def test_container_that_exits_before_the_repeated_start_has_been_running():
 
 
 def test_start_is_repeated_after_a_boot_if_the_container_has_exited():
-    shop = Shop(a_task(state=S.STARTING), ContainerInfo("c1", "t1", running=False, exit_code=255))
+    shop = Shop(
+        build_task(state=S.STARTING), ContainerInfo("c1", "t1", running=False, exit_code=255)
+    )
     assert (states(shop), shop.status.message) == ([S.RUNNING, S.FAILED], "started")
 
 
@@ -562,7 +564,7 @@ LOST = (S.FAILED, "task: non-zero exit (255)", 255)
 )
 def test_running_task_whose_container_is_lost_has_failed_with_255(found):
     status = TaskStatus(S.RUNNING, 5, "started", "", ContainerStatus("c1", 7))
-    shop = Shop(a_task(status=status), found)
+    shop = Shop(build_task(status=status), found)
     container = shop.status.container
     assert (shop.status.state, shop.status.error, container.exit_code) == LOST
     assert shop.status.message == "started"
@@ -571,7 +573,7 @@ def test_running_task_whose_container_is_lost_has_failed_with_255(found):
 
 @pytest.mark.parametrize("state", [S.STARTING, S.RUNNING])
 def test_task_whose_container_was_removed_fails_with_a_missing_container_error(state):
-    shop = Shop(a_task(state=state), None)
+    shop = Shop(build_task(state=state), None)
     error = f"No such container: {shop.manager.task.name}"
     assert (shop.status.state, shop.status.error) == (S.FAILED, error)
     assert shop.asked == []
@@ -579,7 +581,7 @@ def test_task_whose_container_was_removed_fails_with_a_missing_container_error(s
 
 def test_running_container_is_adopted():
     status = TaskStatus(S.RUNNING, 5, "started", "", ContainerStatus("c1", 7))
-    shop = Shop(a_task(status=status), ContainerInfo("c1", "t1", running=True))
+    shop = Shop(build_task(status=status), ContainerInfo("c1", "t1", running=True))
     assert shop.reported == []
     shop.want(S.SHUTDOWN)
     shop.wait()
@@ -588,38 +590,38 @@ def test_running_container_is_adopted():
 
 def test_container_that_ended_meanwhile_ends_the_task_with_its_code():
     status = TaskStatus(S.RUNNING, 5, "started", "", ContainerStatus("c1", 7))
-    shop = Shop(a_task(status=status), ContainerInfo("c1", "t1", running=False, exit_code=0))
+    shop = Shop(build_task(status=status), ContainerInfo("c1", "t1", running=False, exit_code=0))
     assert shop.status.state == S.COMPLETE
 
 
 def test_agt09_starting_task_whose_container_runs_is_running():
-    shop = Shop(a_task(state=S.STARTING), ContainerInfo("c1", "t1", running=True))
+    shop = Shop(build_task(state=S.STARTING), ContainerInfo("c1", "t1", running=True))
     assert states(shop) == [S.RUNNING]
 
 
 def test_starting_task_waits_until_its_running_container_is_healthy():
     spec = ContainerSpec("web:1", health=HealthCheck(("CMD", "true")))
     info = ContainerInfo("c1", "t1", running=True, healthy=False)
-    shop = Shop(a_task(state=S.STARTING, container=spec), info)
+    shop = Shop(build_task(state=S.STARTING, container=spec), info)
     assert shop.asks == StartContainer("c1", "t1")
     shop.up()
 
 
 def test_starting_task_whose_container_never_ran_is_started():
-    shop = Shop(a_task(state=S.STARTING), ContainerInfo("c1", "t1", running=False))
+    shop = Shop(build_task(state=S.STARTING), ContainerInfo("c1", "t1", running=False))
     assert shop.asks == StartContainer("c1", "t1")
 
 
 def test_agt08_preparing_task_whose_container_is_there_is_ready():
     shop = Shop(
-        a_task(state=S.PREPARING, desired=S.READY), ContainerInfo("c1", "t1", running=False)
+        build_task(state=S.PREPARING, desired=S.READY), ContainerInfo("c1", "t1", running=False)
     )
     assert states(shop) == [S.READY]
     assert shop.asked == []
 
 
 def test_ready_task_whose_container_is_lost_gets_a_new_one():
-    shop = Shop(a_task(state=S.READY, desired=S.READY))
+    shop = Shop(build_task(state=S.READY, desired=S.READY))
     assert shop.asked == []
     shop.want(S.RUNNING)
     assert isinstance(shop.asks, CreateContainer)
@@ -672,7 +674,7 @@ FOUND = st.one_of(
 )
 def test_state_never_falls_and_one_command_runs_at_a_time(state, desired, found, networks, events):
     """Any sequence of outcomes, occurrences and wishes; `Shop.run` refuses a second command."""
-    shop = Shop(a_task(state=state, desired=desired, networks=networks), found)
+    shop = Shop(build_task(state=state, desired=desired, networks=networks), found)
     for event, value in events:
         asked = len(shop.asked)
         ended = is_terminal(shop.status.state)
@@ -709,7 +711,7 @@ def test_state_never_falls_and_one_command_runs_at_a_time(state, desired, found,
 )
 def test_every_task_ends_once_it_should(state, found, networks):
     """Liveness: with an engine that does what it is told, SHUTDOWN leads to an end."""
-    shop = Shop(a_task(state=state, networks=networks), found)
+    shop = Shop(build_task(state=state, networks=networks), found)
     shop.want(S.SHUTDOWN)
     shop.settle()
     assert is_terminal(shop.status.state)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from simswarm.swarm.base.engine import CallVolumePlugin, Done, Failed
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND
 from simswarm.swarm.base.volume_queue import VolumeQueue
-from tests.swarm.agent.harness import Desk
+from tests.swarm.agent.harness import AgentHarness
 
 
-class Client(Desk):
+class Client(AgentHarness):
     """Has as many commands for a volume as its name has letters, and notes what came of them."""
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ class Client(Desk):
         """Let time pass until a timer; returns how long that was."""
         (key,) = [key for key in self.timers if key.name == name]
         span = self.timers.pop(key) - self.out.now.mono
-        self.pass_time(span)
+        self.advance(span)
         self.queue.on_timer(name)
         self.drain()
         return span

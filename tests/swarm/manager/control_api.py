@@ -13,12 +13,12 @@ from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.store import Put, Store, by_name
 
 
-class Bench:
+class ControlApiHarness:
     """A control API on a store whose proposals commit at once."""
 
     def __init__(self, engine: str = "20.10") -> None:
         self.index = 1
-        self.answered: list = []
+        self.responses: list = []
         self.store = Store(self, lambda: Now(0, 5))
         self.api = ControlApi(self.store, Entropy(1), self, self, get_version_rules(engine))
         ingress = Network("ingress", NetworkSpec("ingress", ingress=True))
@@ -36,7 +36,7 @@ class Bench:
         self.store.finish()
 
     def respond(self, ticket, result) -> None:
-        self.answered.append(result)
+        self.responses.append(result)
 
     def manager_statuses(self):
         return ()
@@ -47,10 +47,10 @@ class Bench:
     def can_remove(self, member):
         return False
 
-    def ask(self, request):
+    def request(self, request):
         self.api.handle(CallerRef(1), Identity("client"), request)
-        return self.answered.pop()
+        return self.responses.pop()
 
-    def named(self, name: str) -> Service | None:
+    def find_service(self, name: str) -> Service | None:
         found = [s for s in self.store.find(Service, by_name(name)) if s.spec.name == name]
         return found[0] if found else None

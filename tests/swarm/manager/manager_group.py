@@ -59,13 +59,13 @@ def identity(name: str) -> Identity:
 
 
 class FakeLoop:
-    """A leader-only loop that remembers what it was told."""
+    """A leader-only control loop that records its inputs."""
 
     owner = "fake"
 
     def __init__(self, lead: Leadership) -> None:
         self.lead = lead
-        self.told: list[Any] = []
+        self.changes: list[Any] = []
         self.timers: list[str] = []
         self.received: list[tuple[Route, Any]] = []
         self.lost: list[str] = []
@@ -76,7 +76,7 @@ class FakeLoop:
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         assert not self.stopped
-        self.told.append((index, tuple(changes)))
+        self.changes.append((index, tuple(changes)))
 
     def on_timer(self, name: str) -> None:
         assert not self.stopped
@@ -93,14 +93,14 @@ class FakeLoop:
 
 
 class Host:
-    """One manager's machine: its disk survives it."""
+    """A manager's machine, whose disk survives restarts."""
 
     def __init__(self, config: NodeConfig) -> None:
         self.config = config
         self.name = config.name
         self.disk: dict[str, list[bytes]] = {}
         self.image: dict[str, bytes] | None = None
-        """Bytes to boot from, where a test has damaged them."""
+        """A disk image that a test has corrupted, for use in the next boot."""
         self.boots = 0
         self.held = False
         self.failing: str | None = None
@@ -112,18 +112,18 @@ class Host:
         self.waiting: list[Send] = []
         self.loops: list[FakeLoop] = []
         self.replies: dict[int, Result] = {}
-        self.parts: dict[int, list[Any]] = {}
-        """Everything that a call was answered, where the answer goes on."""
+        self.reply_parts: dict[int, list[Any]] = {}
+        """All responses to each call, for calls that stream their responses."""
         self.trace: list[tuple[str, dict[str, Any]]] = []
-        self.given: list[tuple[str, Any]] = []
-        """Messages that were not for a manager: what an agent here would get."""
+        self.agent_messages: list[tuple[str, Any]] = []
+        """Messages that the manager didn't handle, which the node's agent would receive."""
 
     def build_loops(self, lead: Leadership) -> LeaderLoops:
         loop = FakeLoop(lead)
         self.loops.append(loop)
         return LeaderLoops(loop)
 
-    def bytes(self) -> dict[str, bytes]:
+    def read_disk(self) -> dict[str, bytes]:
         if self.image is not None:
             return self.image
         return {name: frame_file(tuple(records)) for name, records in self.disk.items()}
@@ -132,8 +132,8 @@ class Host:
         return [fields for name, fields in self.trace if name == kind]
 
 
-class Trio:
-    """A few managers. `m1` stands for election at once, as in a new swarm."""
+class ManagerGroup:
+    """A group of connected managers. By default, `m1` campaigns at once, as in a new swarm."""
 
     def __init__(
         self,
@@ -201,7 +201,7 @@ class Trio:
         host.out = out
         host.manager = Manager(
             host.config,
-            host.bytes(),
+            host.read_disk(),
             out,
             entropy,
             node_id=identity(name).node_id,
@@ -213,8 +213,7 @@ class Trio:
         self._perform(host)
 
     def crash(self, name: str, *, kept: int = 0) -> None:
-        """Everything in memory is gone, and unsynced writes but for the `kept` oldest, which had
-        reached the disk without anybody being told."""
+        """Crash a manager, and lose its memory and all but its `kept` oldest unsynced writes."""
         host = self.hosts[name]
         for _ in range(min(kept, len(host.unsynced))):
             self._store(host, host.unsynced.popleft())
@@ -233,27 +232,27 @@ class Trio:
             ):
                 self.step(other.name, lambda m, c=channel: m.on_peer_lost(name, c))
 
-    def step(self, name: str, give: Callable[[Manager], object]) -> None:
-        """One step of one manager."""
+    def step(self, name: str, action: Callable[[Manager], object]) -> None:
+        """Apply `action` to a running manager, perform its effects, and check its invariants."""
         host = self.hosts[name]
         if host.manager is None:
             return
         assert host.out is not None
         host.out.now = Now(self.now, WALL + self.now)
-        give(host.manager)
+        action(host.manager)
         self._perform(host)
         if host.manager is not None:
             host.manager.check_invariants()
             host.manager.store.check_invariants()
 
     def settle(self, limit: int = 100_000) -> None:
-        """Deliver and write until nothing is left to do."""
-        while self.act():
+        """Deliver messages and complete writes until the group is idle."""
+        while self.process_next():
             limit -= 1
-            assert limit, "the managers never come to rest"
+            assert limit, "the managers never become idle"
 
-    def act(self) -> bool:
-        """Deliver one message or end one write; False if there is nothing to do."""
+    def process_next(self) -> bool:
+        """Deliver one message or complete one write. Return False if the group is idle."""
         if self.wire:
             self._deliver(*self.wire.popleft())
             return True
@@ -263,7 +262,7 @@ class Trio:
         return bool(busy)
 
     def advance(self, span: int) -> None:
-        """Let time pass."""
+        """Advance the clock by `span` nanoseconds, and fire the due timers in order."""
         end = self.now + span
         while True:
             self.settle()
@@ -288,14 +287,14 @@ class Trio:
         self.step(name, lambda m: m.on_client_call(call))
         return number
 
-    def ask(self, name: str, request: Any) -> Any:
-        """Call and wait for the answer."""
+    def request(self, name: str, request: Any) -> Any:
+        """Send a client's request to a manager, and return the response."""
         number = self.call(name, request)
         self.settle()
         return self.hosts[name].replies[number]
 
-    def message(self, source: str, target: str, message: Any) -> None:
-        """A message from some agent, or from a stranger."""
+    def send_message(self, source: str, target: str, message: Any) -> None:
+        """Deliver a message from any source, such as an agent, and run until the group is idle."""
         frame = codec.encode(message)
         who = identity(source)
         self.step(target, lambda m: m.deliver(source, who, codec.decode(frame), frame))
@@ -315,7 +314,7 @@ class Trio:
             lambda m: taken.append(m.deliver(source, identity(source), message, send.frame)),
         )
         if taken == [False]:
-            host.given.append((source, message))
+            host.agent_messages.append((source, message))
 
     def _write(self, host: Host) -> None:
         write = host.unsynced.popleft()
@@ -341,9 +340,9 @@ class Trio:
     def _perform(self, host: Host) -> None:
         assert host.out is not None
         for effect in host.out.drain():
-            self._one(host, effect)
+            self._perform_effect(host, effect)
 
-    def _one(self, host: Host, effect: Effect) -> None:
+    def _perform_effect(self, host: Host, effect: Effect) -> None:
         match effect:
             case Send():
                 self.sent.append((host.name, effect))
@@ -356,7 +355,7 @@ class Trio:
                 host.unsynced.append(effect)
             case Reply():
                 host.replies[effect.call] = codec.decode(effect.frame)
-                host.parts.setdefault(effect.call, []).append(host.replies[effect.call])
+                host.reply_parts.setdefault(effect.call, []).append(host.replies[effect.call])
             case SetTimer():
                 host.timers[effect.key] = effect.at
             case CancelTimer():
@@ -371,9 +370,9 @@ class Trio:
                 raise AssertionError(effect)
 
 
-def a_service(name: str = "web", replicas: int = 2, image: str = "nginx:1") -> ServiceSpec:
+def build_service_spec(name: str = "web", replicas: int = 2, image: str = "nginx:1") -> ServiceSpec:
     return ServiceSpec(name, TaskSpec(ContainerSpec(image)), Replicated(replicas))
 
 
 def create(name: str = "web", replicas: int = 2) -> CreateService:
-    return CreateService(a_service(name, replicas))
+    return CreateService(build_service_spec(name, replicas))

@@ -30,7 +30,7 @@ from simswarm.swarm.pki.certificates import (
 from simswarm.swarm.pki.keys import new_private_key
 from simswarm.swarm.store import Store
 from simswarm.swarm.wire import codec
-from tests.swarm.manager.dispatcher.harness import Committer, Seed
+from tests.swarm.manager.dispatcher.harness import FakeProposer, PutObjects
 from tests.swarm.pki.plain_keys import encode_key_pem
 
 WALL = 1_767_225_600 * SECOND
@@ -128,9 +128,9 @@ def a_node(id: str, state: Issuance, issuer: bytes, trust: bytes) -> Node:
 
 def looked_at(*nodes: Node) -> Store:
     """A store in which a root is on its way to these nodes, after one look at them."""
-    committer, now = Committer(), Now(0, WALL)
+    committer, now = FakeProposer(), Now(0, WALL)
     committer.store = store = Store(committer, lambda: now)
-    store.update(Seed((Cluster("swarm1", ClusterSpec(), root_ca=MOVING), *nodes)))
+    store.update(PutObjects((Cluster("swarm1", ClusterSpec(), root_ca=MOVING), *nodes)))
     rotator = RootRotator(Leadership(store, Outbox(codec.encode, now), Entropy(3)))
     store.watch(rotator)
     rotator.start()

@@ -38,7 +38,7 @@ from simswarm.swarm.wire.ca import (
     IssueCertificate,
     RootCertificate,
 )
-from tests.swarm.manager.dispatcher.harness import Committer, Seed
+from tests.swarm.manager.dispatcher.harness import FakeProposer, PutObjects
 
 WALL = 1_767_225_600 * SECOND
 CHANCE = Entropy(1)
@@ -54,10 +54,10 @@ class Bench:
 
     def __init__(self, spec: ClusterSpec = ClusterSpec()) -> None:  # noqa: B008
         self.out = Outbox(codec.encode, Now(0, WALL))
-        self.committer = Committer()
-        self.store = Store(self.committer, lambda: self.out.now)
-        self.committer.store = self.store
-        self.store.update(Seed((Cluster("swarm1", spec, root_ca=ROOT),)))
+        self.proposer = FakeProposer()
+        self.store = Store(self.proposer, lambda: self.out.now)
+        self.proposer.store = self.store
+        self.store.update(PutObjects((Cluster("swarm1", spec, root_ca=ROOT),)))
         self.revoked = RevokedNodes(self.store)
         self.external_cas = ExternalCAClient(self.out)
         lead = Leadership(self.store, self.out, Entropy(2))
@@ -122,7 +122,7 @@ def test_crt30_a_rotated_token_is_invalid():
     bench = Bench()
     (cluster,) = bench.store.find(Cluster)
     fresh = new_token("sha256:" + "0" * 64, CHANCE).text
-    bench.store.update(Seed((replace(cluster, root_ca=replace(ROOT, worker_token=fresh)),)))
+    bench.store.update(PutObjects((replace(cluster, root_ca=replace(ROOT, worker_token=fresh)),)))
     assert bench.say(ASK) == [CertificateRefused("invalid argument", TOKEN_NEEDED)]
     assert bench.join(replace(ASK, token=fresh))[0].role == "worker"
 
@@ -131,7 +131,7 @@ def test_crt27_crt29_a_node_renews_without_a_token_for_the_role_it_has_now():
     bench = Bench()
     identity, _ = bench.join()
     node = bench.store.get(Node, identity.node_id)
-    bench.store.update(Seed((replace(node, role=NodeRole.MANAGER),)))
+    bench.store.update(PutObjects((replace(node, role=NodeRole.MANAGER),)))
     request = IssueCertificate(create_csr(new_private_key(CHANCE)), "nonsense")
     assert bench.say(request, identity) == [CertificateRequested(identity.node_id)]
     (issued,) = bench.say(GetCertificate(identity.node_id))
@@ -163,12 +163,12 @@ def test_crt19_a_node_that_is_gone_cannot_renew():
 
 def test_the_certificate_is_returned_once_it_is_committed():
     bench = Bench()
-    bench.committer.holding = True
+    bench.proposer.holding = True
     assert bench.say(ASK) == []
-    bench.committer.commit_held()
+    bench.proposer.commit_held()
     (requested,) = bench.answers()
     assert bench.say(GetCertificate(requested.node_id)) == []
-    bench.committer.release()
+    bench.proposer.release()
     (issued,) = bench.answers()
     assert isinstance(issued, CertificateIssued)
 
@@ -177,10 +177,10 @@ def test_a_request_is_signed_once_although_its_node_changes_meanwhile(monkeypatc
     signed, issue = [], server.issue
     monkeypatch.setattr(server, "issue", lambda *a, **k: signed.append(a) or issue(*a, **k))
     bench = Bench()
-    bench.committer.holding = True
+    bench.proposer.holding = True
     bench.say(ASK)
     bench.store.update(NamedWrite("test.touch", lambda tx: tx.update(*tx.find(Node))))
-    bench.committer.release()
+    bench.proposer.release()
     (node,) = bench.store.find(Node)
     assert node.certificate.state is Issuance.ISSUED
     assert len(signed) == 1
@@ -188,9 +188,9 @@ def test_a_request_is_signed_once_although_its_node_changes_meanwhile(monkeypatc
 
 def test_a_waiting_node_is_redirected_when_leadership_is_lost():
     bench = Bench()
-    bench.committer.holding = True
+    bench.proposer.holding = True
     assert bench.say(ASK) == []
-    bench.committer.leading = False
+    bench.proposer.leading = False
     bench.store.refuse(NotLeader("lost"))
     bench.authority.stop()
     assert [answer.message for answer in bench.answers()] == ["lost"]
@@ -208,7 +208,7 @@ def test_the_certificate_lifetime_is_set_while_the_swarm_runs():
     bench = Bench()
     (cluster,) = bench.store.find(Cluster)
     spec = replace(cluster.spec, certificate_lifetime=2 * HOUR)
-    bench.store.update(Seed((replace(cluster, spec=spec),)))
+    bench.store.update(PutObjects((replace(cluster, spec=spec),)))
     assert get_validity_period(bench.join()[1].chain)[1] == WALL + 2 * HOUR
 
 
@@ -256,7 +256,7 @@ def test_crt24_a_node_that_must_renew_gets_a_certificate_when_it_asks():
     identity, first = bench.join()
     node = bench.store.get(Node, identity.node_id)
     told = replace(node.certificate, state=Issuance.ROTATE)
-    bench.store.update(Seed((replace(node, certificate=told),)))
+    bench.store.update(PutObjects((replace(node, certificate=told),)))
     assert bench.store.get(Node, node.id).certificate.state is Issuance.ROTATE
     request = IssueCertificate(create_csr(new_private_key(CHANCE)), "")
     assert bench.say(request, identity) == [CertificateRequested(node.id)]

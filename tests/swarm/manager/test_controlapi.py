@@ -51,37 +51,37 @@ from simswarm.swarm.wire.control import (
     UpdateNode,
     UpdateService,
 )
-from tests.swarm.manager.control_api import Bench
-from tests.swarm.manager.manager_group import a_service
+from tests.swarm.manager.control_api import ControlApiHarness
+from tests.swarm.manager.manager_group import build_service_spec
 
 
 @pytest.fixture
-def bench() -> Bench:
-    return Bench()
+def harness() -> ControlApiHarness:
+    return ControlApiHarness()
 
 
-def created(bench: Bench, name: str = "web") -> Service:
-    answer = bench.ask(CreateService(a_service(name)))
+def created(harness: ControlApiHarness, name: str = "web") -> Service:
+    answer = harness.request(CreateService(build_service_spec(name)))
     assert isinstance(answer, ServiceResult)
     return answer.service
 
 
-def put(bench: Bench, *items) -> None:
-    bench.index += 1
-    bench.store.apply([Put(item) for item in items], bench.index)
+def put(harness: ControlApiHarness, *items) -> None:
+    harness.index += 1
+    harness.store.apply([Put(item) for item in items], harness.index)
 
 
-def test_api07_a_new_service_begins_at_spec_version_zero(bench):
-    service = created(bench)
+def test_api07_a_new_service_begins_at_spec_version_zero(harness):
+    service = created(harness)
     assert (service.spec_version, service.previous_spec, service.update_status) == (0, None, None)
-    assert bench.store.get(Service, service.id) == service
+    assert harness.store.get(Service, service.id) == service
 
 
-def test_api13_each_update_of_a_job_runs_it_again(bench):
-    job = replace(a_service(), mode=ReplicatedJob(1, 2))
-    service = bench.ask(CreateService(job)).service
+def test_api13_each_update_of_a_job_runs_it_again(harness):
+    job = replace(build_service_spec(), mode=ReplicatedJob(1, 2))
+    service = harness.request(CreateService(job)).service
     assert service.job.iteration == 0
-    again = bench.ask(UpdateService(service.id, service.meta.version, job)).service
+    again = harness.request(UpdateService(service.id, service.meta.version, job)).service
     assert again.job.iteration == 1
 
 
@@ -93,22 +93,22 @@ def test_api13_each_update_of_a_job_runs_it_again(bench):
         ({"mode": ReplicatedJob(1, -1)}, "Total completed jobs must not be negative"),
     ],
 )
-def test_api13_an_invalid_job_is_refused(bench, change, text):
-    spec = replace(a_service(), **{"mode": GlobalJob(), **change})
-    assert bench.ask(CreateService(spec)) == CallFailed("invalid argument", text)
+def test_api13_an_invalid_job_is_refused(harness, change, text):
+    spec = replace(build_service_spec(), **{"mode": GlobalJob(), **change})
+    assert harness.request(CreateService(spec)) == CallFailed("invalid argument", text)
 
 
-def test_api08_a_service_keeps_its_mode(bench):
-    service = bench.ask(CreateService(replace(a_service(), mode=Global()))).service
-    answer = bench.ask(UpdateService(service.id, service.meta.version, a_service()))
+def test_api08_a_service_keeps_its_mode(harness):
+    service = harness.request(CreateService(replace(build_service_spec(), mode=Global()))).service
+    answer = harness.request(UpdateService(service.id, service.meta.version, build_service_spec()))
     assert answer == CallFailed("unimplemented", "service mode change is not allowed")
 
 
-def test_api08_an_update_keeps_the_previous_spec_and_clears_the_status(bench):
-    before = created(bench)
-    put(bench, replace(before, update_status=UpdateStatus(UpdateState.COMPLETED)))
-    spec = a_service(replicas=5)
-    after = bench.ask(UpdateService(before.id, before.meta.version, spec)).service
+def test_api08_an_update_keeps_the_previous_spec_and_clears_the_status(harness):
+    before = created(harness)
+    put(harness, replace(before, update_status=UpdateStatus(UpdateState.COMPLETED)))
+    spec = build_service_spec(replicas=5)
+    after = harness.request(UpdateService(before.id, before.meta.version, spec)).service
     assert after.spec == spec
     assert after.spec_version == before.meta.version
     assert (after.previous_spec, after.previous_spec_version) == (before.spec, 0)
@@ -117,17 +117,19 @@ def test_api08_an_update_keeps_the_previous_spec_and_clears_the_status(bench):
     assert after.meta.created_at == before.meta.created_at
 
 
-def test_an_update_that_changes_nothing_is_a_new_version_all_the_same(bench):
-    before = created(bench)
-    after = bench.ask(UpdateService(before.id, before.meta.version, before.spec)).service
+def test_an_update_that_changes_nothing_is_a_new_version_all_the_same(harness):
+    before = created(harness)
+    after = harness.request(UpdateService(before.id, before.meta.version, before.spec)).service
     assert after.meta.version > before.meta.version
     assert after.spec_version == before.meta.version
 
 
-def test_api08_a_rollback_swaps_the_specs_and_a_second_one_restores_them(bench):
-    first = created(bench)
-    second = bench.ask(UpdateService(first.id, first.meta.version, a_service(replicas=5))).service
-    rolled = bench.ask(
+def test_api08_a_rollback_swaps_the_specs_and_a_second_one_restores_them(harness):
+    first = created(harness)
+    second = harness.request(
+        UpdateService(first.id, first.meta.version, build_service_spec(replicas=5))
+    ).service
+    rolled = harness.request(
         UpdateService(first.id, second.meta.version, second.spec, rollback=True)
     ).service
     assert (rolled.spec, rolled.spec_version) == (first.spec, 0)
@@ -138,32 +140,32 @@ def test_api08_a_rollback_swaps_the_specs_and_a_second_one_restores_them(bench):
     assert rolled.update_status == UpdateStatus(
         UpdateState.ROLLBACK_STARTED, "manually requested rollback", started_at=5
     )
-    again = bench.ask(
+    again = harness.request(
         UpdateService(first.id, rolled.meta.version, rolled.spec, rollback=True)
     ).service
     assert (again.spec, again.spec_version) == (second.spec, second.spec_version)
 
 
-def test_removing_a_service_leaves_its_tasks_to_the_orchestrator(bench):
-    service = created(bench)
+def test_removing_a_service_leaves_its_tasks_to_the_orchestrator(harness):
+    service = created(harness)
     task = Task(
         "t", service.spec.task, service.id, "web", TaskStatus(TaskState.NEW), TaskState.RUNNING, 1
     )
-    put(bench, task)
-    assert bench.ask(RemoveService(service.id)) == Removed(service.id)
-    assert bench.store.get(Service, service.id) is None
-    assert bench.store.get(Task, "t") == task
+    put(harness, task)
+    assert harness.request(RemoveService(service.id)) == Removed(service.id)
+    assert harness.store.get(Service, service.id) is None
+    assert harness.store.get(Task, "t") == task
 
 
-def test_api11_a_failure_ratio_that_is_not_a_number_is_refused(bench):
-    spec = replace(a_service(), update=UpdateConfig(max_failure_ratio=float("nan")))
-    assert isinstance(bench.ask(CreateService(spec)), CallFailed)
+def test_api11_a_failure_ratio_that_is_not_a_number_is_refused(harness):
+    spec = replace(build_service_spec(), update=UpdateConfig(max_failure_ratio=float("nan")))
+    assert isinstance(harness.request(CreateService(spec)), CallFailed)
 
 
 @pytest.mark.parametrize("replicas", [-1, 2**63])
-def test_api11_invalid_replica_counts_are_refused(bench, replicas):
-    spec = replace(a_service(), mode=Replicated(replicas))
-    assert bench.ask(CreateService(spec)) == CallFailed(
+def test_api11_invalid_replica_counts_are_refused(harness, replicas):
+    spec = replace(build_service_spec(), mode=Replicated(replicas))
+    assert harness.request(CreateService(spec)) == CallFailed(
         "invalid argument", "Number of replicas must be non-negative"
     )
 
@@ -177,39 +179,42 @@ def test_api11_invalid_replica_counts_are_refused(bench, replicas):
         ("host", "host", False),
     ],
 )
-def test_api07_published_ports_conflict_as_in_the_table(bench, mine, theirs, clash):
+def test_api07_published_ports_conflict_as_in_the_table(harness, mine, theirs, clash):
     def with_port(name: str, mode: str, protocol: str = "tcp"):
         return CreateService(
-            replace(a_service(name), endpoint=EndpointSpec(ports=(Port(80, 8080, protocol, mode),)))
+            replace(
+                build_service_spec(name),
+                endpoint=EndpointSpec(ports=(Port(80, 8080, protocol, mode),)),
+            )
         )
 
-    put(bench, Network("ingress", NetworkSpec("ingress", ingress=True)))
-    assert isinstance(bench.ask(with_port("a", theirs)), ServiceResult)
-    assert isinstance(bench.ask(with_port("b", mine)), CallFailed) is clash
-    assert isinstance(bench.ask(with_port("c", mine, "udp")), ServiceResult)
+    put(harness, Network("ingress", NetworkSpec("ingress", ingress=True)))
+    assert isinstance(harness.request(with_port("a", theirs)), ServiceResult)
+    assert isinstance(harness.request(with_port("b", mine)), CallFailed) is clash
+    assert isinstance(harness.request(with_port("c", mine, "udp")), ServiceResult)
 
 
 NODE = Node("n1", NodeSpec(name="w1"), description=NodeDescription("w1"))
 
 
-def test_api12_an_update_that_publishes_a_port_twice_is_refused(bench):
-    service = created(bench)
+def test_api12_an_update_that_publishes_a_port_twice_is_refused(harness):
+    service = created(harness)
     ports = (Port(80, 8080), Port(81, 8080))
     spec = replace(service.spec, endpoint=EndpointSpec(ports=ports))
-    answer = bench.ask(UpdateService(service.id, service.meta.version, spec))
+    answer = harness.request(UpdateService(service.id, service.meta.version, spec))
     assert answer == CallFailed(
         "invalid argument", "EndpointSpec: duplicate published ports provided"
     )
-    assert bench.store.get(Service, service.id) == service
+    assert harness.store.get(Service, service.id) == service
 
 
-def test_api04_a_nodes_availability_and_labels_change_with_the_version_read(bench):
-    put(bench, NODE)
+def test_api04_a_nodes_availability_and_labels_change_with_the_version_read(harness):
+    put(harness, NODE)
     spec = replace(NODE.spec, availability=Availability.DRAIN, labels=labels({"zone": "a"}))
-    stale = bench.ask(UpdateNode("n1", 99, spec))
+    stale = harness.request(UpdateNode("n1", 99, spec))
     assert stale == CallFailed("unknown", "update out of sequence")
-    put(bench, replace(NODE, meta=replace(NODE.meta, version=3)))
-    answer = bench.ask(UpdateNode("n1", 3, spec))
+    put(harness, replace(NODE, meta=replace(NODE.meta, version=3)))
+    answer = harness.request(UpdateNode("n1", 3, spec))
     assert isinstance(answer, NodeResult)
     assert answer.node.spec == spec
     assert answer.node.description == NODE.description
@@ -234,37 +239,39 @@ def test_api04_a_nodes_availability_and_labels_change_with_the_version_read(benc
         ),
     ],
 )
-def test_missing_objects_and_invalid_requests_are_refused(bench, request_, answer):
-    assert bench.ask(request_) == answer
+def test_missing_objects_and_invalid_requests_are_refused(harness, request_, answer):
+    assert harness.request(request_) == answer
 
 
-def test_api15_the_clusters_settings_change(bench):
-    put(bench, Cluster("c", ClusterSpec()))
-    put(bench, replace(Cluster("c", ClusterSpec()), meta=replace(NODE.meta, version=2)))
-    answer = bench.ask(UpdateCluster("c", 2, ClusterSpec(task_history_limit=1)))
+def test_api15_the_clusters_settings_change(harness):
+    put(harness, Cluster("c", ClusterSpec()))
+    put(harness, replace(Cluster("c", ClusterSpec()), meta=replace(NODE.meta, version=2)))
+    answer = harness.request(UpdateCluster("c", 2, ClusterSpec(task_history_limit=1)))
     assert isinstance(answer, ClusterResult)
-    assert bench.ask(GetCluster()) == answer
+    assert harness.request(GetCluster()) == answer
     assert answer.cluster.spec.task_history_limit == 1
 
 
-def test_services_are_listed_by_name_or_id_in_order_of_id(bench):
-    services = [created(bench, name) for name in ("a", "b", "c")]
-    every = bench.ask(ListServices()).services
+def test_services_are_listed_by_name_or_id_in_order_of_id(harness):
+    services = [created(harness, name) for name in ("a", "b", "c")]
+    every = harness.request(ListServices()).services
     assert [s.id for s in every] == sorted(s.id for s in services)
-    chosen = bench.ask(ListServices(names=("A", "nosuch"), ids=(services[2].id, services[0].id)))
+    chosen = harness.request(
+        ListServices(names=("A", "nosuch"), ids=(services[2].id, services[0].id))
+    )
     assert {s.spec.name for s in chosen.services} == {"a", "c"}
-    assert bench.ask(ListServices(names=("nosuch",))).services == ()
+    assert harness.request(ListServices(names=("nosuch",))).services == ()
 
 
-def test_tasks_are_listed_by_service_and_node(bench):
-    spec = a_service().task
+def test_tasks_are_listed_by_service_and_node(harness):
+    spec = build_service_spec().task
     new, wish = TaskStatus(TaskState.NEW), TaskState.RUNNING
     for service in ("s1", "s2"):
         for node in ("n1", "n2"):
-            put(bench, Task(f"{service}-{node}", spec, service, service, new, wish, 1, node))
+            put(harness, Task(f"{service}-{node}", spec, service, service, new, wish, 1, node))
 
     def ids(**filters):
-        return [task.id for task in bench.ask(ListTasks(**filters)).tasks]
+        return [task.id for task in harness.request(ListTasks(**filters)).tasks]
 
     assert ids() == ["s1-n1", "s1-n2", "s2-n1", "s2-n2"]
     assert ids(service_ids=("s1",)) == ["s1-n1", "s1-n2"]
@@ -273,19 +280,19 @@ def test_tasks_are_listed_by_service_and_node(bench):
     assert ids(service_ids=("s3",)) == []
 
 
-def test_nodes_are_found_by_host_name(bench):
-    put(bench, NODE, replace(NODE, id="n2", description=NodeDescription("w2")))
-    assert [node.id for node in bench.ask(ListNodes(names=("W2",))).nodes] == ["n2"]
-    assert [node.id for node in bench.ask(ListNodes(ids=("n1", "n9"))).nodes] == ["n1"]
+def test_nodes_are_found_by_host_name(harness):
+    put(harness, NODE, replace(NODE, id="n2", description=NodeDescription("w2")))
+    assert [node.id for node in harness.request(ListNodes(names=("W2",))).nodes] == ["n2"]
+    assert [node.id for node in harness.request(ListNodes(ids=("n1", "n9"))).nodes] == ["n1"]
 
 
-def test_waiting_writes_are_bounded(bench, monkeypatch):
+def test_waiting_writes_are_bounded(harness, monkeypatch):
     monkeypatch.setattr(api, "PENDING_WRITES_LIMIT", 2)
-    monkeypatch.setattr(Bench, "propose", lambda self, name, changes: None)
+    monkeypatch.setattr(ControlApiHarness, "propose", lambda self, name, changes: None)
     for number in range(3):
-        request = CreateService(a_service(f"s{number}"))
-        bench.api.handle(CallerRef(number), Identity("client"), request)
-    (refused,) = bench.answered
+        request = CreateService(build_service_spec(f"s{number}"))
+        harness.api.handle(CallerRef(number), Identity("client"), request)
+    (refused,) = harness.responses
     assert refused.code == "unavailable"
 
 

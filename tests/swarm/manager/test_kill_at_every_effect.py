@@ -23,7 +23,7 @@ from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import ServiceResult
-from tests.swarm.manager.manager_group import Host, Trio, create
+from tests.swarm.manager.manager_group import Host, ManagerGroup, create
 
 TINY = RaftSettings(snapshot_interval=4, snapshot_keep=1, segment_bytes=400)
 Kept = Callable[[Write], bool]
@@ -38,7 +38,7 @@ WRITES = ("fails and is lost", "fails and is there", "is torn")
 ENOUGH = 5000
 
 
-class Anomaly(Trio):
+class Anomaly(ManagerGroup):
     """Managers of which one meets with something at the n-th effect, or the n-th write."""
 
     def __init__(self, variant: str, n: int) -> None:
@@ -84,7 +84,7 @@ class Anomaly(Trio):
                 if self.variant in CRASHES and self.effects == self.n:
                     self._kill(host, effect)
                     return
-            self._one(host, effect)
+            self._perform_effect(host, effect)
 
     def _watch(self, name: str, replica, effects: list[Effect]) -> None:
         for effect in effects:
@@ -103,7 +103,7 @@ class Anomaly(Trio):
         """It happens before the effect or, in every second run, after it."""
         self.met = True
         if self.n % 2:
-            self._one(host, effect)
+            self._perform_effect(host, effect)
         kept = CRASHES[self.variant]
         self.pending = list(host.unsynced)
         for write in self.pending:
@@ -137,7 +137,7 @@ class Anomaly(Trio):
         """A part of it gets to the disk: of an APPEND only, anything else is atomic."""
         if write.mode is WriteMode.APPEND:
             content = b"".join(frame(record) for record in write.records)
-            image = host.bytes()
+            image = host.read_disk()
             begun = image.get(write.file) or frame_file(())
             image[write.file] = begun + content[: len(content) // 2]
             host.image = image

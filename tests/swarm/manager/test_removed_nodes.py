@@ -19,8 +19,8 @@ from simswarm.swarm.wire.dispatcher import (
     UpdateTaskStatus,
 )
 from simswarm.swarm.wire.forward import ForwardCall, FromLeader, NotLeading, ToLeader
-from tests.swarm.manager.dispatcher.harness import Seed
-from tests.swarm.manager.manager_group import Trio, identity
+from tests.swarm.manager.dispatcher.harness import PutObjects
+from tests.swarm.manager.manager_group import ManagerGroup, identity
 
 OF_AGENTS = (
     OpenSession("id-w1", "s", NodeDescription("w1")),
@@ -39,41 +39,42 @@ OF_MANAGERS = (
 
 
 @pytest.fixture(scope="module")
-def trio() -> Trio:
+def managers() -> ManagerGroup:
     """m3 and w1 have been removed."""
-    trio = Trio()
+    managers = ManagerGroup()
     blacklisted = (("id-m3", 2**60), ("id-w1", 2**60))
-    cluster = replace(trio.manager("m1").store.find(Cluster)[0], blacklisted=blacklisted)
-    trio.step(
-        "m1", lambda m: (m.store.update(Seed((cluster,))), m.replica.consensus.process_ready())
+    cluster = replace(managers.manager("m1").store.find(Cluster)[0], blacklisted=blacklisted)
+    managers.step(
+        "m1",
+        lambda m: (m.store.update(PutObjects((cluster,))), m.replica.consensus.process_ready()),
     )
-    trio.settle()
-    return trio
+    managers.settle()
+    return managers
 
 
 @pytest.mark.parametrize("message", OF_AGENTS, ids=lambda value: type(value).__name__)
 @pytest.mark.parametrize("via", ["m1", "m2"])
-def test_every_message_of_a_removed_node_is_refused(trio, message, via):
-    trio.sent.clear()
-    trio.message("w1", via, message)
-    told = [codec.decode(send.frame) for _, send in trio.sent if send.target == "w1"]
+def test_every_message_of_a_removed_node_is_refused(managers, message, via):
+    managers.sent.clear()
+    managers.send_message("w1", via, message)
+    told = [codec.decode(send.frame) for _, send in managers.sent if send.target == "w1"]
     text = "node id-w1 was removed from swarm"
     assert told == [SessionRefused("s", "permission denied", text)]
-    assert trio["m1"].loops[-1].received == []
+    assert managers["m1"].loops[-1].received == []
 
 
 @pytest.mark.parametrize("message", OF_MANAGERS, ids=lambda value: type(value).__name__)
-def test_a_removed_manager_is_ignored(trio, message):
-    raft = trio.manager("m1").replica.consensus.raw.raft
+def test_a_removed_manager_is_ignored(managers, message):
+    raft = managers.manager("m1").replica.consensus.raw.raft
     before = (raft.term, raft.role, raft.ticks)
-    trio.sent.clear()
+    managers.sent.clear()
     frame = codec.encode(message)
-    trio.step("m1", lambda m: m.deliver("m3", identity("m3"), codec.decode(frame), frame))
-    assert [send for name, send in trio.sent if name == "m1"] == []
+    managers.step("m1", lambda m: m.deliver("m3", identity("m3"), codec.decode(frame), frame))
+    assert [send for name, send in managers.sent if name == "m1"] == []
     assert (raft.term, raft.role, raft.ticks) == before
 
 
-def test_a_removed_node_may_join_again_like_any_other(trio):
-    trio["m1"].trace.clear()
-    trio.message("w1", "m1", GetRoot())
-    assert [kind for kind, _ in trio["m1"].trace] == []
+def test_a_removed_node_may_join_again_like_any_other(managers):
+    managers["m1"].trace.clear()
+    managers.send_message("w1", "m1", GetRoot())
+    assert [kind for kind, _ in managers["m1"].trace] == []

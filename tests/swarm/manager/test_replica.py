@@ -23,7 +23,7 @@ from simswarm.swarm.store import by_name
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, ServiceResult
-from tests.swarm.manager.manager_group import Trio, a_service, create
+from tests.swarm.manager.manager_group import ManagerGroup, build_service_spec, create
 
 LOG = segment_file_name(1)
 
@@ -34,7 +34,7 @@ class Put:
     name = "test.put"
 
     def __init__(self, service: str, image: str = "nginx") -> None:
-        self.spec = a_service(service, image=image)
+        self.spec = build_service_spec(service, image=image)
         self.outcomes: list = []
 
     def __call__(self, tx) -> None:
@@ -44,268 +44,270 @@ class Put:
         self.outcomes.append(outcome)
 
 
-def tables(trio: Trio, name: str):
-    return [trio.manager(name).store.find(kind) for kind in KINDS.values()]
+def tables(managers: ManagerGroup, name: str):
+    return [managers.manager(name).store.find(kind) for kind in KINDS.values()]
 
 
-def put(trio: Trio, name: str, write: Put) -> None:
-    trio.step(name, lambda m: (m.store.update(write, write), m.replica.consensus.process_ready()))
+def put(managers: ManagerGroup, name: str, write: Put) -> None:
+    managers.step(
+        name, lambda m: (m.store.update(write, write), m.replica.consensus.process_ready())
+    )
 
 
 def test_mgr04_a_write_commits_on_every_manager_at_the_same_index():
-    trio = Trio()
+    managers = ManagerGroup()
     for number in range(20):
         write = Put(f"s{number}")
-        put(trio, "m1", write)
-        trio.settle()
+        put(managers, "m1", write)
+        managers.settle()
         assert [outcome.error for outcome in write.outcomes] == [None]
-    trio.advance(2 * SECOND)
-    indexes = {name: trio.manager(name).store.index for name in trio.hosts}
+    managers.advance(2 * SECOND)
+    indexes = {name: managers.manager(name).store.index for name in managers.hosts}
     assert len(set(indexes.values())) == 1, indexes
-    assert tables(trio, "m1") == tables(trio, "m2") == tables(trio, "m3")
-    assert len(trio.manager("m2").store.find(Service)) == 20
+    assert tables(managers, "m1") == tables(managers, "m2") == tables(managers, "m3")
+    assert len(managers.manager("m2").store.find(Service)) == 20
 
 
 def test_writes_queued_together_commit_one_entry_each_in_order():
-    trio = Trio()
-    before = trio.manager("m1").replica.commit_index()
+    managers = ManagerGroup()
+    before = managers.manager("m1").replica.commit_index()
     writes = [Put("a"), Put("a"), Put("b")]
     for write in writes:
-        put(trio, "m1", write)
-    trio.settle()
+        put(managers, "m1", write)
+    managers.settle()
     assert [bool(write.outcomes[0].error) for write in writes] == [False, True, False]
-    versions = [service.meta.version for service in trio.manager("m1").store.find(Service)]
+    versions = [service.meta.version for service in managers.manager("m1").store.find(Service)]
     assert versions == [before, before + 1]
-    assert trio.manager("m1").replica.commit_index() == before + 2
+    assert managers.manager("m1").replica.commit_index() == before + 2
 
 
 def test_nothing_that_depends_on_a_write_is_sent_before_it_is_durable():
-    trio = Trio()
-    trio["m2"].held = True
-    put(trio, "m1", Put("a"))
-    while trio.wire:
-        trio._deliver(*trio.wire.popleft())
-    assert [type(codec.decode(s.frame)).__name__ for s in trio["m2"].waiting] == [
+    managers = ManagerGroup()
+    managers["m2"].held = True
+    put(managers, "m1", Put("a"))
+    while managers.wire:
+        managers._deliver(*managers.wire.popleft())
+    assert [type(codec.decode(s.frame)).__name__ for s in managers["m2"].waiting] == [
         "AppendEntriesReply"
     ]
-    trio["m2"].held = False
-    trio.settle()
-    assert not trio["m2"].waiting
+    managers["m2"].held = False
+    managers.settle()
+    assert not managers["m2"].waiting
 
 
 def test_a_repeated_append_is_not_acknowledged_before_the_first_ones_write():
     """The answer to an append that brings nothing new rests on a write that is still under way."""
-    trio = Trio()
-    trio["m2"].held = True
-    put(trio, "m1", Put("a"))
-    trio.settle()
+    managers = ManagerGroup()
+    managers["m2"].held = True
+    put(managers, "m1", Put("a"))
+    managers.settle()
     append = [
         send
-        for source, send in trio.sent
+        for source, send in managers.sent
         if send.target == "m2"
         and isinstance(message := codec.decode(send.frame), AppendEntries)
         and message.entries
     ][-1]
-    waiting = len(trio["m2"].waiting)
-    trio._deliver("m1", append)
-    assert len(trio["m2"].waiting) == waiting + 1
-    assert {send.after for send in trio["m2"].waiting} == {trio["m2"].unsynced[-1].token}
+    waiting = len(managers["m2"].waiting)
+    managers._deliver("m1", append)
+    assert len(managers["m2"].waiting) == waiting + 1
+    assert {send.after for send in managers["m2"].waiting} == {managers["m2"].unsynced[-1].token}
 
 
 def test_the_leader_counts_itself_only_when_its_own_write_is_durable():
-    trio = Trio()
-    trio["m1"].held = trio["m3"].held = True
+    managers = ManagerGroup()
+    managers["m1"].held = managers["m3"].held = True
     write = Put("a")
-    put(trio, "m1", write)
-    trio.settle()
+    put(managers, "m1", write)
+    managers.settle()
     assert write.outcomes == [], "one durable copy of three is no majority"
-    trio["m1"].held = False
-    trio.settle()
+    managers["m1"].held = False
+    managers.settle()
     assert len(write.outcomes) == 1
 
 
 def test_a_failed_write_halts_the_node():
-    trio = Trio()
-    trio["m1"].failing = "EIO"
-    put(trio, "m1", Put("a"))
-    trio.settle()
-    assert trio["m1"].halted == "raft log: write or fsync failed: EIO"
-    assert trio["m1"].manager is None
+    managers = ManagerGroup()
+    managers["m1"].failing = "EIO"
+    put(managers, "m1", Put("a"))
+    managers.settle()
+    assert managers["m1"].halted == "raft log: write or fsync failed: EIO"
+    assert managers["m1"].manager is None
 
 
 def test_a_lone_manager_leads_and_commits_by_itself():
-    trio = Trio(1)
-    assert isinstance(trio.ask("m1", create()), ServiceResult)
-    trio.crash("m1")
-    trio.boot("m1")
-    trio.advance(25 * SECOND)
-    assert [service.spec.name for service in trio.manager("m1").store.find(Service)] == ["web"]
+    managers = ManagerGroup(1)
+    assert isinstance(managers.request("m1", create()), ServiceResult)
+    managers.crash("m1")
+    managers.boot("m1")
+    managers.advance(25 * SECOND)
+    assert [service.spec.name for service in managers.manager("m1").store.find(Service)] == ["web"]
 
 
 def test_mgr08_a_restarted_manager_has_its_log_again_and_catches_up():
-    trio = Trio()
+    managers = ManagerGroup()
     for number in range(5):
-        put(trio, "m1", Put(f"before{number}"))
-    trio.settle()
-    trio.crash("m3")
-    put(trio, "m1", Put("meanwhile"))
-    trio.advance(3 * SECOND)
-    trio.boot("m3")
-    assert trio.manager("m3").replica.consensus.raw.raft.last_index > 5
-    trio.advance(3 * SECOND)
-    assert tables(trio, "m3") == tables(trio, "m1")
+        put(managers, "m1", Put(f"before{number}"))
+    managers.settle()
+    managers.crash("m3")
+    put(managers, "m1", Put("meanwhile"))
+    managers.advance(3 * SECOND)
+    managers.boot("m3")
+    assert managers.manager("m3").replica.consensus.raw.raft.last_index > 5
+    managers.advance(3 * SECOND)
+    assert tables(managers, "m3") == tables(managers, "m1")
 
 
 def test_mgr10_all_managers_restarted_have_everything_that_was_committed():
-    trio = Trio()
-    put(trio, "m1", Put("a"))
-    trio.advance(2 * SECOND)
-    for name in trio.hosts:
-        trio.crash(name)
-    for name in trio.hosts:
-        trio.boot(name)
-    trio.advance(60 * SECOND)
-    assert len(trio.manager(trio.leader).store.find(Service)) == 1
-    assert tables(trio, "m1") == tables(trio, "m2") == tables(trio, "m3")
+    managers = ManagerGroup()
+    put(managers, "m1", Put("a"))
+    managers.advance(2 * SECOND)
+    for name in managers.hosts:
+        managers.crash(name)
+    for name in managers.hosts:
+        managers.boot(name)
+    managers.advance(60 * SECOND)
+    assert len(managers.manager(managers.leader).store.find(Service)) == 1
+    assert tables(managers, "m1") == tables(managers, "m2") == tables(managers, "m3")
 
 
 def test_m1_campaigns_at_once_only_in_a_new_swarm():
-    trio = Trio()
-    assert trio.leader == "m1"
-    assert trio.now == 0
-    for name in trio.hosts:
-        trio.crash(name)
-    for name in trio.hosts:
-        trio.boot(name)
-    trio.settle()
-    assert not any(host.manager and host.manager.is_leader for host in trio.hosts.values())
+    managers = ManagerGroup()
+    assert managers.leader == "m1"
+    assert managers.now == 0
+    for name in managers.hosts:
+        managers.crash(name)
+    for name in managers.hosts:
+        managers.boot(name)
+    managers.settle()
+    assert not any(host.manager and host.manager.is_leader for host in managers.hosts.values())
 
 
 def test_a_vote_survives_a_crash():
-    trio = Trio()
-    trio.crash("m2")
-    trio.boot("m2")
-    raft = trio.manager("m2").replica.consensus.raw.raft
+    managers = ManagerGroup()
+    managers.crash("m2")
+    managers.boot("m2")
+    raft = managers.manager("m2").replica.consensus.raw.raft
     assert (raft.term, raft.vote) == (1, 1)
 
 
 def test_a_torn_tail_is_cut_off_on_disk_before_anything_is_appended():
-    trio = Trio()
+    managers = ManagerGroup()
     for number in range(3):
-        put(trio, "m1", Put(f"s{number}"))
-    trio.advance(2 * SECOND)
-    trio.crash("m3")
-    whole = trio["m3"].bytes()
-    trio["m3"].image = {**whole, LOG: whole[LOG] + frame(b"nobody was told of it")[:-1]}
-    trio.boot("m3")
-    trio.advance(3 * SECOND)
-    assert tables(trio, "m3") == tables(trio, "m1")
-    put(trio, "m1", Put("after"))
-    trio.advance(2 * SECOND)
-    trio.crash("m3")
-    trio.boot("m3")
-    trio.advance(3 * SECOND)
-    assert tables(trio, "m3") == tables(trio, "m1")
+        put(managers, "m1", Put(f"s{number}"))
+    managers.advance(2 * SECOND)
+    managers.crash("m3")
+    whole = managers["m3"].read_disk()
+    managers["m3"].image = {**whole, LOG: whole[LOG] + frame(b"nobody was told of it")[:-1]}
+    managers.boot("m3")
+    managers.advance(3 * SECOND)
+    assert tables(managers, "m3") == tables(managers, "m1")
+    put(managers, "m1", Put("after"))
+    managers.advance(2 * SECOND)
+    managers.crash("m3")
+    managers.boot("m3")
+    managers.advance(3 * SECOND)
+    assert tables(managers, "m3") == tables(managers, "m1")
 
 
 def test_a_damaged_log_refuses_to_boot():
-    trio = Trio()
+    managers = ManagerGroup()
     for number in range(3):
-        put(trio, "m1", Put(f"s{number}"))
-    trio.advance(2 * SECOND)
-    trio.crash("m3")
-    image = bytearray(trio["m3"].bytes()[LOG])
+        put(managers, "m1", Put(f"s{number}"))
+    managers.advance(2 * SECOND)
+    managers.crash("m3")
+    image = bytearray(managers["m3"].read_disk()[LOG])
     image[20] ^= 0xFF
-    trio["m3"].image = {**trio["m3"].bytes(), LOG: bytes(image)}
+    managers["m3"].image = {**managers["m3"].read_disk(), LOG: bytes(image)}
     with pytest.raises(StorageCorrupt):
-        trio.boot("m3")
+        managers.boot("m3")
 
 
 def test_an_entry_of_an_unknown_kind_halts_the_node():
-    trio = Trio()
-    trio.crash("m3")
-    keys = decode_keys(trio["m3"].disk[KEYS_FILE][0], b"")
+    managers = ManagerGroup()
+    managers.crash("m3")
+    keys = decode_keys(managers["m3"].disk[KEYS_FILE][0], b"")
     out = Outbox(codec.encode, Now(0, 0))
     entries = Entry(1, 1, b""), Entry(1, 2, b"\x93\x01\xa1x\x91\x92\x63\xc0")
     WriteAheadLog(out, KeyEncrypter(keys.readable, Entropy(7))).append(entries, HardState(1, 0, 2))
     (write,) = out.drain()
-    trio["m3"].image = {**trio["m3"].bytes(), LOG: frame_file(write.records)}
-    trio.boot("m3")
-    assert trio["m3"].halted is not None
-    assert "raft entry 2: log entry of an unknown kind" in trio["m3"].halted
+    managers["m3"].image = {**managers["m3"].read_disk(), LOG: frame_file(write.records)}
+    managers.boot("m3")
+    assert managers["m3"].halted is not None
+    assert "raft entry 2: log entry of an unknown kind" in managers["m3"].halted
 
 
 def test_losing_leadership_refuses_the_queue_and_the_entry_may_still_commit():
-    trio = Trio()
+    managers = ManagerGroup()
     others = [("m1", "m2"), ("m1", "m3"), ("m2", "m1"), ("m3", "m1")]
     appends_only = others[:2]
     # The append reaches m2 and m3, their answers don't reach m1.
-    trio.cut.update(others[2:])
+    managers.cut.update(others[2:])
     writes = [Put("a"), Put("b")]
     for write in writes:
-        put(trio, "m1", write)
-    trio.settle()
-    trio.cut.update(appends_only)
-    trio.advance(45 * SECOND)
+        put(managers, "m1", write)
+    managers.settle()
+    managers.cut.update(appends_only)
+    managers.advance(45 * SECOND)
     assert [type(write.outcomes[0].error) for write in writes] == [NotLeader, NotLeader]
     assert writes[0].outcomes[0].error.message == LOST_LEADERSHIP
-    assert trio.leader in ("m2", "m3")
-    trio.cut.clear()
-    trio.advance(60 * SECOND)
-    names = [service.spec.name for service in trio.manager("m1").store.find(Service)]
+    assert managers.leader in ("m2", "m3")
+    managers.cut.clear()
+    managers.advance(60 * SECOND)
+    names = [service.spec.name for service in managers.manager("m1").store.find(Service)]
     assert names == ["a"], "the one under way committed later, the queued one never existed"
     assert len(writes[0].outcomes) == 1
-    assert tables(trio, "m1") == tables(trio, "m2") == tables(trio, "m3")
+    assert tables(managers, "m1") == tables(managers, "m2") == tables(managers, "m3")
 
 
 def test_a_write_too_large_for_the_log_is_refused_and_the_next_one_runs():
-    trio = Trio()
+    managers = ManagerGroup()
     large, small = Put("large", "x" * MAX_PROPOSAL_BYTES), Put("small")
-    put(trio, "m1", large)
-    put(trio, "m1", small)
-    trio.settle()
+    put(managers, "m1", large)
+    put(managers, "m1", small)
+    managers.settle()
     assert isinstance(large.outcomes[0].error, ProposalTooLarge)
     assert large.outcomes[0].error.message == TOO_LARGE
     assert small.outcomes[0].error is None
 
 
 def test_leadership_is_announced_only_when_earlier_entries_are_applied():
-    trio = Trio()
-    put(trio, "m1", Put("a"))
-    trio.settle()
-    trio.crash("m1")
-    trio["m3"].held = True
-    trio.advance(60 * SECOND)
+    managers = ManagerGroup()
+    put(managers, "m1", Put("a"))
+    managers.settle()
+    managers.crash("m1")
+    managers["m3"].held = True
+    managers.advance(60 * SECOND)
     elected = [
         host
-        for host in trio.hosts.values()
+        for host in managers.hosts.values()
         if host.manager and host.manager.replica.consensus.raw.raft.role.name == "LEADER"
     ]
     assert all(not host.manager.is_leader for host in elected), "its no-op is not committed yet"
-    trio["m3"].held = False
-    trio.advance(60 * SECOND)
-    leader = trio.manager(trio.leader)
+    managers["m3"].held = False
+    managers.advance(60 * SECOND)
+    leader = managers.manager(managers.leader)
     assert leader.store.find(Service, by_name("a"))
 
 
 def test_followers_decode_their_own_objects_from_an_entry():
-    trio = Trio()
-    put(trio, "m1", Put("a"))
-    trio.advance(2 * SECOND)
-    first, *others = (trio.manager(name).store.find(Service)[0] for name in ("m1", "m2", "m3"))
+    managers = ManagerGroup()
+    put(managers, "m1", Put("a"))
+    managers.advance(2 * SECOND)
+    first, *others = (managers.manager(name).store.find(Service)[0] for name in ("m1", "m2", "m3"))
     assert all(other == first and other is not first for other in others)
 
 
 def test_requests_are_cluster_unique():
-    trio = Trio()
-    put(trio, "m1", Put("a"))
-    put(trio, "m1", Put("b"))
-    trio.settle()
-    trio.crash("m1")
-    trio.advance(30 * SECOND)
-    put(trio, trio.leader, Put("c"))
-    trio.settle()
-    log = trio.manager(trio.leader).replica.consensus.raw.raft.log.entries()
+    managers = ManagerGroup()
+    put(managers, "m1", Put("a"))
+    put(managers, "m1", Put("b"))
+    managers.settle()
+    managers.crash("m1")
+    managers.advance(30 * SECOND)
+    put(managers, managers.leader, Put("c"))
+    managers.settle()
+    log = managers.manager(managers.leader).replica.consensus.raw.raft.log.entries()
     requests = [codec.decode_proposal(entry.data).request for entry in log if entry.data]
     assert len(set(requests)) == len(requests) == 6, (
         "the first networks, two new leaders', and three"
@@ -313,10 +315,10 @@ def test_requests_are_cluster_unique():
 
 
 def test_heartbeats_have_a_stream_of_their_own():
-    trio = Trio()
-    trio.sent.clear()
-    trio.advance(3 * SECOND)
-    kinds = {(type(codec.decode(send.frame)).__name__, send.channel) for _, send in trio.sent}
+    managers = ManagerGroup()
+    managers.sent.clear()
+    managers.advance(3 * SECOND)
+    kinds = {(type(codec.decode(send.frame)).__name__, send.channel) for _, send in managers.sent}
     assert kinds == {
         ("LeaderHeartbeat", Channel.HEARTBEAT),
         ("LeaderHeartbeatReply", Channel.HEARTBEAT),
@@ -324,21 +326,21 @@ def test_heartbeats_have_a_stream_of_their_own():
 
 
 def test_a_message_with_a_forged_sender_is_dropped():
-    trio = Trio()
-    term = trio.manager("m2").replica.consensus.raw.raft.term
+    managers = ManagerGroup()
+    term = managers.manager("m2").replica.consensus.raw.raft.term
     stranger = AppendEntries(term + 5, 1, 2, 0, 0, 0)
-    trio.message("w1", "m2", stranger)
-    trio.message("m3", "m2", stranger)
-    assert trio.manager("m2").replica.consensus.raw.raft.term == term
-    trio.message("m1", "m2", stranger)
-    assert trio.manager("m2").replica.consensus.raw.raft.term == term + 5
+    managers.send_message("w1", "m2", stranger)
+    managers.send_message("m3", "m2", stranger)
+    assert managers.manager("m2").replica.consensus.raw.raft.term == term
+    managers.send_message("m1", "m2", stranger)
+    assert managers.manager("m2").replica.consensus.raw.raft.term == term + 5
 
 
 def test_managers_booted_together_do_not_tick_together():
-    trio = Trio()
+    managers = ManagerGroup()
     phases = {
         host.timers[key]
-        for host in trio.hosts.values()
+        for host in managers.hosts.values()
         for key in host.timers
         if key.owner == "raft"
     }
@@ -346,34 +348,34 @@ def test_managers_booted_together_do_not_tick_together():
 
 
 def test_ticks_keep_their_rhythm_over_a_pause():
-    trio = Trio(1)
-    key = next(key for key in trio["m1"].timers if key.owner == "raft")
-    first = trio["m1"].timers[key]
-    trio.advance(first)
-    trio.now = first + 5 * SECOND + 300_000_000
-    del trio["m1"].timers[key]
-    trio.step("m1", lambda m: m.on_timer(key))
-    assert trio["m1"].timers[key] == first + 6 * SECOND
+    managers = ManagerGroup(1)
+    key = next(key for key in managers["m1"].timers if key.owner == "raft")
+    first = managers["m1"].timers[key]
+    managers.advance(first)
+    managers.now = first + 5 * SECOND + 300_000_000
+    del managers["m1"].timers[key]
+    managers.step("m1", lambda m: m.on_timer(key))
+    assert managers["m1"].timers[key] == first + 6 * SECOND
 
 
 def test_a_manager_that_is_not_among_the_members_does_not_boot():
-    trio = Trio(1)
-    config = replace(trio["m1"].config, name="m9")
+    managers = ManagerGroup(1)
+    config = replace(managers["m1"].config, name="m9")
     out = Outbox(codec.encode, Now(0, 0))
     with pytest.raises(InvalidSpec, match="m9 is not in its own member list"):
         Manager(config, {}, out, Entropy(1), node_id="id-m9")
 
 
 def test_a_role_is_recorded_when_it_changes_and_every_win_once():
-    trio = Trio()
-    trio.advance(60 * SECOND)
-    roles = [(record["role"], record["leader"]) for record in trio["m1"].records("raft.role")]
+    managers = ManagerGroup()
+    managers.advance(60 * SECOND)
+    roles = [(record["role"], record["leader"]) for record in managers["m1"].records("raft.role")]
     assert roles == [("follower", None), ("candidate", None), ("leader", "m1")]
-    trio.crash("m1")
-    trio.advance(60 * SECOND)
+    managers.crash("m1")
+    managers.advance(60 * SECOND)
     wins = [
         (record["term"], record["leader"])
-        for host in trio.hosts.values()
+        for host in managers.hosts.values()
         for record in host.records("raft.role")
         if record["role"] == "leader"
     ]
@@ -381,37 +383,37 @@ def test_a_role_is_recorded_when_it_changes_and_every_win_once():
 
 
 def test_the_leader_records_commits_and_every_manager_its_applied_entries():
-    trio = Trio()
-    put(trio, "m1", Put("a"))
-    trio.advance(2 * SECOND)
-    assert trio["m1"].records("raft.commit") == trio["m1"].records("raft.apply")
-    for host in trio.hosts.values():
+    managers = ManagerGroup()
+    put(managers, "m1", Put("a"))
+    managers.advance(2 * SECOND)
+    assert managers["m1"].records("raft.commit") == managers["m1"].records("raft.apply")
+    for host in managers.hosts.values():
         assert bool(host.records("raft.commit")) == (host.name == "m1")
         indexes = [record["index"] for record in host.records("raft.apply")]
         assert indexes == sorted(set(indexes))
-        assert indexes[-1] == trio.manager("m1").replica.commit_index()
+        assert indexes[-1] == managers.manager("m1").replica.commit_index()
 
 
 def test_a_silent_member_is_unreachable_until_its_next_message():
-    trio = Trio()
-    status = {s.name: s for s in trio.manager("m1").manager_statuses()}
+    managers = ManagerGroup()
+    status = {s.name: s for s in managers.manager("m1").manager_statuses()}
     assert [status[name].reachable for name in ("m1", "m2", "m3")] == [True, True, True]
     assert [status[name].leader for name in ("m1", "m2", "m3")] == [True, False, False]
-    trio.cut.update({("m3", "m1"), ("m1", "m3")})
-    trio.advance(5 * SECOND)
-    assert [s.reachable for s in trio.manager("m1").manager_statuses()] == [True, True, False]
-    trio.cut.clear()
-    trio.advance(2 * SECOND)
-    assert [s.reachable for s in trio.manager("m1").manager_statuses()] == [True, True, True]
-    trio.crash("m2")
-    assert [s.reachable for s in trio.manager("m1").manager_statuses()] == [True, False, True]
+    managers.cut.update({("m3", "m1"), ("m1", "m3")})
+    managers.advance(5 * SECOND)
+    assert [s.reachable for s in managers.manager("m1").manager_statuses()] == [True, True, False]
+    managers.cut.clear()
+    managers.advance(2 * SECOND)
+    assert [s.reachable for s in managers.manager("m1").manager_statuses()] == [True, True, True]
+    managers.crash("m2")
+    assert [s.reachable for s in managers.manager("m1").manager_statuses()] == [True, False, True]
 
 
 def test_a_call_to_a_leader_that_steps_down_fails_with_its_error():
-    trio = Trio()
-    trio.advance(9 * SECOND)
-    trio.cut.update({("m2", "m1"), ("m3", "m1")})
-    number = trio.call("m1", create())
-    trio.advance(19 * SECOND)
-    assert not trio.manager("m1").is_leader
-    assert trio["m1"].replies[number] == CallFailed("unknown", LOST_LEADERSHIP)
+    managers = ManagerGroup()
+    managers.advance(9 * SECOND)
+    managers.cut.update({("m2", "m1"), ("m3", "m1")})
+    number = managers.call("m1", create())
+    managers.advance(19 * SECOND)
+    assert not managers.manager("m1").is_leader
+    assert managers["m1"].replies[number] == CallFailed("unknown", LOST_LEADERSHIP)

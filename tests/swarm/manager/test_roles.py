@@ -26,13 +26,13 @@ from simswarm.swarm.store import Put, Remove
 from simswarm.swarm.store.tables import KIND_NAMES
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, NodeResult, Removed, RemoveNode, UpdateNode
-from tests.swarm.manager.control_api import Bench
-from tests.swarm.manager.manager_group import a_service
+from tests.swarm.manager.control_api import ControlApiHarness
+from tests.swarm.manager.manager_group import build_service_spec
 
 MANAGER, WORKER = NodeRole.MANAGER, NodeRole.WORKER
 
 
-class Office(Bench):
+class Office(ControlApiHarness):
     """A control API and a role manager on a store, with a Raft group that does as it is told."""
 
     def __init__(self, managers: int = 3, workers: int = 1) -> None:
@@ -71,7 +71,7 @@ class Office(Bench):
 
     def want(self, name: str, role: NodeRole):
         found = self.node(name)
-        return self.ask(
+        return self.request(
             UpdateNode(found.id, found.meta.version, replace(found.spec, role=role)),
         )
 
@@ -130,18 +130,20 @@ def test_api05_a_manager_that_is_not_a_raft_member_yet_is_not_found():
 def test_api02_a_node_is_removed_when_it_is_down_or_by_force():
     office = Office(workers=2)
     text = "node node-w1 is not down and can't be removed"
-    assert office.ask(RemoveNode("node-w1")) == CallFailed("failed precondition", text)
-    assert office.ask(RemoveNode("node-w1", force=True)) == Removed("node-w1")
+    assert office.request(RemoveNode("node-w1")) == CallFailed("failed precondition", text)
+    assert office.request(RemoveNode("node-w1", force=True)) == Removed("node-w1")
     office.put(replace(office.node("w2"), status=NodeStatus(NodeState.DOWN)))
-    assert office.ask(RemoveNode("node-w2")) == Removed("node-w2")
-    assert office.ask(RemoveNode("node-w2")) == CallFailed("not found", "node node-w2 not found")
-    assert office.ask(RemoveNode("")) == CallFailed("invalid argument", "invalid argument")
+    assert office.request(RemoveNode("node-w2")) == Removed("node-w2")
+    assert office.request(RemoveNode("node-w2")) == CallFailed(
+        "not found", "node node-w2 not found"
+    )
+    assert office.request(RemoveNode("")) == CallFailed("invalid argument", "invalid argument")
 
 
 def test_a_removed_node_is_barred_by_the_same_entry():
     office = Office(workers=2)
     before = office.index
-    office.ask(RemoveNode("node-w1", force=True))
+    office.request(RemoveNode("node-w1", force=True))
     assert office.store.get(Node, "node-w1") is None
     assert office.index == before + 1
     assert [id for id, _ in office.store.find(Cluster)[0].blacklisted] == ["node-w1"]
@@ -153,7 +155,7 @@ def test_api02_a_manager_must_be_demoted_before_removal(force):
         "node node-m2 is a cluster manager and is a member of the raft cluster. "
         "It must be demoted to worker before removal"
     )
-    answer = Office().ask(RemoveNode("node-m2", force=force))
+    answer = Office().request(RemoveNode("node-m2", force=force))
     assert answer == CallFailed("failed precondition", text)
 
 
@@ -162,8 +164,10 @@ def test_api06_unfinished_tasks_of_a_removed_node_are_orphaned():
     for number, state in enumerate((TaskState.RUNNING, TaskState.COMPLETE, TaskState.FAILED)):
         status = TaskStatus(state, message="as it was")
         wish = TaskState.RUNNING
-        office.put(Task(f"t{number}", a_service().task, "s", "s", status, wish, 1, "node-w1"))
-    office.ask(RemoveNode("node-w1", force=True))
+        office.put(
+            Task(f"t{number}", build_service_spec().task, "s", "s", status, wish, 1, "node-w1")
+        )
+    office.request(RemoveNode("node-w1", force=True))
     now = [office.store.get(Task, f"t{number}").status for number in range(3)]
     assert [status.state for status in now] == [
         TaskState.ORPHANED,

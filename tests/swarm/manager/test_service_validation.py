@@ -30,7 +30,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.swarm.wire.control import CallFailed, CreateService, RemoveService, UpdateService
 from tests.paths import DATA
-from tests.swarm.manager.control_api import Bench
+from tests.swarm.manager.control_api import ControlApiHarness
 
 CASES = [json.loads(line) for line in (DATA / "service-validation.jsonl").read_text().splitlines()]
 CODES = {
@@ -109,10 +109,10 @@ def service_spec(given: dict) -> ServiceSpec:
     )
 
 
-def request(bench: Bench, call: dict):
+def request(harness: ControlApiHarness, call: dict):
     if call["call"] == "create_service":
         return CreateService(service_spec(call["spec"]))
-    target = bench.named(call["target"])
+    target = harness.find_service(call["target"])
     id = call["target"] if target is None else target.id
     if call["call"] == "remove_service":
         return RemoveService(id)
@@ -123,14 +123,14 @@ def request(bench: Bench, call: dict):
 
 @pytest.mark.parametrize("case", CASES, ids=[str(case["case"]) for case in CASES])
 def test_api07_api08_api11_responses_are_those_of_the_real_control_api(case):
-    bench = Bench()
+    harness = ControlApiHarness()
     for call, expected in zip(case["calls"], case["results"], strict=True):
-        answer = bench.ask(request(bench, call))
+        answer = harness.request(request(harness, call))
         if expected["code"] == "OK":
             assert not isinstance(answer, CallFailed), (call, answer)
             continue
         text = expected["message"]
-        for service in bench.store.find(Service):
+        for service in harness.store.find(Service):
             text = text.replace(f"<id of service {service.spec.name}>", service.id)
         assert answer == CallFailed(CODES[expected["code"]], text), call
 
@@ -145,5 +145,5 @@ def test_the_cases_cover_every_refusal():
 def test_a_long_name_is_refused_at_once():
     """Not after trying every way to divide it, of which there are 2 to the power of its length."""
     spec = ServiceSpec("a" * 5_000 + "!", TaskSpec(ContainerSpec("nginx")))
-    answer = Bench().ask(CreateService(spec))
+    answer = ControlApiHarness().request(CreateService(spec))
     assert answer == CallFailed("invalid argument", "name must be valid as a DNS name component")

@@ -24,7 +24,7 @@ from simswarm.swarm.raftmember.snapshots import (
     split_snapshot_data,
 )
 from simswarm.swarm.store.tables import KINDS
-from tests.swarm.manager.manager_group import Trio, create
+from tests.swarm.manager.manager_group import ManagerGroup, create
 
 MEMBERS = Membership((1, 2, 3))
 NAME = snapshot_file_name(9)
@@ -45,35 +45,38 @@ def encoded(capture: Capture) -> bytes:
 
 
 @pytest.fixture(scope="module")
-def trio() -> Trio:
-    made = Trio()
+def managers() -> ManagerGroup:
+    made = ManagerGroup()
     for number in range(7):
-        made.ask("m1", create(f"service{number}"))
+        made.request("m1", create(f"service{number}"))
     made.advance(3 * SECOND)
     return made
 
 
 @pytest.mark.parametrize("size", [1, 3, 200])
-def test_mgr20_a_store_in_slices_is_the_same_store(trio, size):
-    store = trio.manager("m1").store
+def test_mgr20_a_store_in_slices_is_the_same_store(managers, size):
+    store = managers.manager("m1").store
     data = encoded(encode_objects(store.capture()[1], size))
     expected = [item for kind in KINDS.values() for item in store.find(kind)]
     assert list(decode_objects(data)) == expected
 
 
-def test_all_managers_encode_the_same_bytes(trio):
-    images = {encoded(encode_objects(trio.manager(name).store.capture()[1])) for name in trio.hosts}
+def test_all_managers_encode_the_same_bytes(managers):
+    images = {
+        encoded(encode_objects(managers.manager(name).store.capture()[1]))
+        for name in managers.hosts
+    }
     assert len(images) == 1
 
 
 def test_the_store_may_continue_while_a_capture_is_encoded():
-    trio = Trio()
-    trio.ask("m1", create("first"))
-    store = trio.manager("m1").store
+    managers = ManagerGroup()
+    managers.request("m1", create("first"))
+    store = managers.manager("m1").store
     encoder = encode_objects(store.capture()[1], 1)
     before = [item for kind in KINDS.values() for item in store.find(kind)]
     next(encoder)
-    trio.ask("m1", create("second"))
+    managers.request("m1", create("second"))
     assert list(decode_objects(encoded(encoder))) == before
 
 

@@ -27,7 +27,7 @@ from simswarm.swarm.model.specs import Availability, Global, NodeRole, NodeSpec,
 from simswarm.swarm.store import Put, Remove, Store
 from simswarm.swarm.wire import codec
 from tests.paths import ROOT
-from tests.swarm.manager.manager_group import Trio, a_service, create
+from tests.swarm.manager.manager_group import ManagerGroup, build_service_spec, create
 
 FORMAT = ROOT / "docs" / "trace-format.md"
 
@@ -62,9 +62,9 @@ class Watched:
 
 
 W1 = Node("node-1", NodeSpec(name="w1"), description=NodeDescription("w1"))
-WEB = Service("svc", a_service())
+WEB = Service("svc", build_service_spec())
 TASK = Task(
-    "task-1", a_service().task, "svc", "web", TaskStatus(TaskState.NEW, message="created"),
+    "task-1", build_service_spec().task, "svc", "web", TaskStatus(TaskState.NEW, message="created"),
     TaskState.RUNNING, slot=3,
 )  # fmt: skip
 
@@ -192,45 +192,45 @@ def test_a_global_service_has_no_replicas():
 
 
 def test_only_the_leader_records():
-    trio = Trio()
-    trio.ask("m2", create())
-    trio.advance(2 * SECOND)
-    kinds = {name: {kind for kind, _ in host.trace} for name, host in trio.hosts.items()}
+    managers = ManagerGroup()
+    managers.request("m2", create())
+    managers.advance(2 * SECOND)
+    kinds = {name: {kind for kind, _ in host.trace} for name, host in managers.hosts.items()}
     assert "service.spec" in kinds["m1"]
     assert "service.spec" not in kinds["m2"] | kinds["m3"]
 
 
 def test_a_new_leader_records_the_entries_that_its_predecessor_could_not_commit():
-    trio = Trio()
+    managers = ManagerGroup()
     # The entry reaches m2 and m3; m1 never learns of it and dies.
-    trio.cut.update({("m2", "m1"), ("m3", "m1")})
-    trio.call("m1", create())
-    trio.settle()
-    trio.crash("m1")
-    trio.advance(30 * SECOND)
-    recorded = [r for host in trio.hosts.values() for r in host.records("service.spec")]
+    managers.cut.update({("m2", "m1"), ("m3", "m1")})
+    managers.call("m1", create())
+    managers.settle()
+    managers.crash("m1")
+    managers.advance(30 * SECOND)
+    recorded = [r for host in managers.hosts.values() for r in host.records("service.spec")]
     assert [(record["service"], record["action"]) for record in recorded] == [("web", "create")]
 
 
 def test_an_entry_recorded_by_two_leaders_is_kept_once():
-    trio = Trio()
-    trio.cut.add(("m1", "m2"))
-    number = trio.call("m1", create())
-    while number not in trio["m1"].replies:
-        assert trio.act()
+    managers = ManagerGroup()
+    managers.cut.add(("m1", "m2"))
+    number = managers.call("m1", create())
+    while number not in managers["m1"].replies:
+        assert managers.process_next()
     # m3 has the entry and never hears that it is committed; m2 has nothing.
-    trio.wire.clear()
-    trio.crash("m1")
-    trio.advance(60 * SECOND)
-    assert trio.leader == "m3"
-    first, again = trio["m1"].records("service.spec"), trio["m3"].records("service.spec")
+    managers.wire.clear()
+    managers.crash("m1")
+    managers.advance(60 * SECOND)
+    assert managers.leader == "m3"
+    first, again = managers["m1"].records("service.spec"), managers["m3"].records("service.spec")
     assert first == again
     assert len(first) == 1
 
     once = DuplicateFilter()
     kept = [
         (kind, fields)
-        for host in (trio["m1"], trio["m3"])
+        for host in (managers["m1"], managers["m3"])
         for kind, fields in host.trace
         if not once.is_duplicate(kind, tuple(fields.items()))
     ]
@@ -246,8 +246,8 @@ def test_every_kind_and_field_is_documented():
         replace(WEB, update_status=UpdateStatus(UpdateState.UPDATING)),
     )
     seen += watched.apply(Remove("Task", "task-1"), Remove("Node", "node-1"))
-    trio = Trio()
-    seen += trio["m1"].trace
+    managers = ManagerGroup()
+    seen += managers["m1"].trace
     text = FORMAT.read_text()
     rows = dict(re.findall(r"^\| `([a-z.]+)` \| ([^|]*)\|", text, re.MULTILINE))
     for kind, fields in seen:

@@ -11,7 +11,7 @@ from simswarm.swarm.model.config import RaftSettings
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire.control import ServiceResult
-from tests.swarm.manager.manager_group import Trio, create
+from tests.swarm.manager.manager_group import ManagerGroup, create
 
 NAMES = ["m1", "m2", "m3"]
 names = st.sampled_from(NAMES)
@@ -45,7 +45,7 @@ class Chaos:
     """Carries a script out and remembers what clients were told."""
 
     def __init__(self, seed: int, raft: RaftSettings) -> None:
-        self.trio = Trio(seed=seed, raft=raft)
+        self.managers = ManagerGroup(seed=seed, raft=raft)
         self.asked: dict[int, tuple[str, str, int, int]] = {}
         """Call → (manager, service, its boot, when)."""
         self.applied: dict[int, object] = {}
@@ -53,7 +53,7 @@ class Chaos:
         self.watch()
 
     def watch(self) -> None:
-        for name, host in self.trio.hosts.items():
+        for name, host in self.managers.hosts.items():
             if host.manager is not None and self.watched.get(name) != host.boots:
                 self.watched[name] = host.boots
                 host.manager.store.watch(Watcher(self, host.manager.store))
@@ -67,64 +67,64 @@ class Chaos:
             self.watch()
 
     def do_call(self, name: str) -> None:
-        if self.trio[name].manager is not None:
+        if self.managers[name].manager is not None:
             service = f"s{len(self.asked)}"
-            boots = self.trio[name].boots
-            number = self.trio.call(name, create(service))
-            self.asked[number] = (name, service, boots, self.trio.now)
+            boots = self.managers[name].boots
+            number = self.managers.call(name, create(service))
+            self.asked[number] = (name, service, boots, self.managers.now)
 
     def do_wait(self, span: int) -> None:
-        self.trio.advance(span * MILLISECOND)
+        self.managers.advance(span * MILLISECOND)
 
     def do_act(self, times: int) -> None:
         for _ in range(times):
-            self.trio.act()
+            self.managers.process_next()
 
     def do_crash(self, name: str, kept: int) -> None:
-        self.trio.crash(name, kept=kept)
+        self.managers.crash(name, kept=kept)
 
     def do_scatter(self, name: str, kept: list[int]) -> None:
         """A crash that keeps so many of the oldest pending writes of each file, keys, log,
         snapshots: files don't wait for each other."""
-        host = self.trio[name]
+        host = self.managers[name]
         left = dict(zip(("keys", "wal", "snap"), kept, strict=True))
         for write in host.unsynced:
             kind = write.file.split("/")[0]
             if left[kind]:
                 left[kind] -= 1
-                self.trio._store(host, write)
-        self.trio.crash(name)
+                self.managers._store(host, write)
+        self.managers.crash(name)
 
     def do_rotate(self, name: str) -> None:
-        if self.trio[name].manager is not None:
-            self.trio.step(
+        if self.managers[name].manager is not None:
+            self.managers.step(
                 name,
                 lambda m: (m.replica.consensus.keys.rotate(), m.replica.consensus.process_ready()),
             )
 
     def do_boot(self, name: str) -> None:
-        if self.trio[name].manager is None:
-            self.trio.boot(name)
+        if self.managers[name].manager is None:
+            self.managers.boot(name)
 
     def do_cut(self, link: tuple[str, str]) -> None:
-        self.trio.cut.add(link)
+        self.managers.cut.add(link)
 
     def do_heal(self, link: tuple[str, str]) -> None:
-        self.trio.cut.discard(link)
+        self.managers.cut.discard(link)
 
     def do_hold(self, name: str) -> None:
-        self.trio[name].held = True
+        self.managers[name].held = True
 
     def do_free(self, name: str) -> None:
-        self.trio[name].held = False
+        self.managers[name].held = False
 
     def finish(self) -> None:
-        self.trio.cut.clear()
+        self.managers.cut.clear()
         for name in NAMES:
             self.do_free(name)
             self.do_boot(name)
         self.watch()
-        self.trio.advance(90 * SECOND)
+        self.managers.advance(90 * SECOND)
 
 
 class Watcher:
@@ -146,18 +146,18 @@ def test_mgr13_nothing_acknowledged_is_lost_and_all_managers_end_equal(seed, raf
     chaos = Chaos(seed, raft)
     chaos.run(script)
     chaos.finish()
-    trio = chaos.trio
+    managers = chaos.managers
     states = [
         (manager.store.index, [manager.store.find(kind) for kind in KINDS.values()])
-        for manager in map(trio.manager, NAMES)
+        for manager in map(managers.manager, NAMES)
     ]
     assert states[0] == states[1] == states[2]
-    stored = {service.spec.name for service in trio.manager("m1").store.find(Service)}
+    stored = {service.spec.name for service in managers.manager("m1").store.find(Service)}
     for number, (name, service, boots, _) in chaos.asked.items():
-        answer = trio[name].replies.get(number)
+        answer = managers[name].replies.get(number)
         if isinstance(answer, ServiceResult):
             assert service in stored
-        if trio[name].boots == boots:
+        if managers[name].boots == boots:
             assert answer is not None, "a manager that lives answers every call"
     # and the swarm works
-    assert isinstance(trio.ask(trio.followers[0], create("after")), ServiceResult)
+    assert isinstance(managers.request(managers.followers[0], create("after")), ServiceResult)

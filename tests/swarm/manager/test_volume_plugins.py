@@ -26,7 +26,7 @@ NEW = Volume("v1", VolumeSpec("data", Driver("ebs"), access=AccessMode("mount"))
 MADE = replace(NEW, info=VolumeInfo("data"))
 
 
-class Bench(harness.Bench):
+class Bench(harness.ControlLoopHarness):
     """Hands over what plugins are asked for."""
 
     def __init__(self, *items) -> None:

@@ -23,20 +23,20 @@ from simswarm.swarm.wire.control import (
     VolumeList,
     VolumeResult,
 )
-from tests.swarm.manager.control_api import Bench
+from tests.swarm.manager.control_api import ControlApiHarness
 
 SPEC = VolumeSpec("data", Driver("ebs"), access=AccessMode("mount"), group="fast")
 
 
-def create(bench: Bench, spec: VolumeSpec = SPEC) -> Volume:
-    made = bench.ask(CreateVolume(spec))
+def create(harness: ControlApiHarness, spec: VolumeSpec = SPEC) -> Volume:
+    made = harness.request(CreateVolume(spec))
     assert isinstance(made, VolumeResult), made
     return made.volume
 
 
-def put(bench: Bench, volume: Volume) -> None:
-    bench.index += 1
-    bench.store.apply([Put(volume)], bench.index)
+def put(harness: ControlApiHarness, volume: Volume) -> None:
+    harness.index += 1
+    harness.store.apply([Put(volume)], harness.index)
 
 
 def refusal(result) -> str:
@@ -62,29 +62,29 @@ def refusal(result) -> str:
     ],
 )
 def test_api23_an_invalid_volume_is_refused(change, text):
-    bench = Bench("23.0")
-    refused = bench.ask(CreateVolume(replace(SPEC, **change)))
+    harness = ControlApiHarness("23.0")
+    refused = harness.request(CreateVolume(replace(SPEC, **change)))
     assert refusal(refused) == f"invalid argument: {text}"
-    assert bench.store.find(Volume) == []
+    assert harness.store.find(Volume) == []
 
 
 def test_api23_a_volume_is_kept_under_a_name_of_its_own():
-    bench = Bench("23.0")
-    secret = bench.ask(CreateSecretOrConfig("secret", SecretOrConfigSpec("key", b"x"))).item
+    harness = ControlApiHarness("23.0")
+    secret = harness.request(CreateSecretOrConfig("secret", SecretOrConfigSpec("key", b"x"))).item
     spec = replace(SPEC, secrets=(VolumeSecret("k", secret.id),))
-    made = create(bench, spec)
+    made = create(harness, spec)
     assert (made.spec, made.info, made.publications) == (spec, None, ())
-    taken = refusal(bench.ask(CreateVolume(SPEC)))
+    taken = refusal(harness.request(CreateVolume(SPEC)))
     assert taken == "unknown: name conflicts with an existing object"
 
 
 def test_api23_listed_volumes_match_every_filter():
-    bench = Bench("23.0")
-    data = create(bench)
-    logs = create(bench, replace(SPEC, name="logs", driver=Driver("nfs")))
+    harness = ControlApiHarness("23.0")
+    data = create(harness)
+    logs = create(harness, replace(SPEC, name="logs", driver=Driver("nfs")))
 
     def listed(**filters) -> list[str]:
-        found = bench.ask(ListVolumes(**filters))
+        found = harness.request(ListVolumes(**filters))
         assert isinstance(found, VolumeList)
         return sorted(volume.spec.name for volume in found.volumes)
 
@@ -95,11 +95,11 @@ def test_api23_listed_volumes_match_every_filter():
 
 
 def test_api23_only_labels_and_availability_can_be_changed():
-    bench = Bench("23.0")
-    made = create(bench)
+    harness = ControlApiHarness("23.0")
+    made = create(harness)
 
     def update(version: int = made.meta.version, **changes):
-        return bench.ask(UpdateVolume(made.id, version, replace(SPEC, **changes)))
+        return harness.request(UpdateVolume(made.id, version, replace(SPEC, **changes)))
 
     for word, changes in {
         "Name": {"name": "other"},
@@ -117,29 +117,31 @@ def test_api23_only_labels_and_availability_can_be_changed():
     assert changed.volume.spec.labels == (("a", "b"),)
     assert refusal(update()) == "unknown: update out of sequence"
     assert refusal(update(0)) == "invalid argument: VolumeVersion must not be empty"
-    nobody = bench.ask(UpdateVolume("x", 1, SPEC))
+    nobody = harness.request(UpdateVolume("x", 1, SPEC))
     assert refusal(nobody) == "not found: volume x not found"
 
 
 def test_api23_a_volume_in_use_is_removed_only_by_force():
-    bench = Bench("23.0")
-    made = create(bench)
+    harness = ControlApiHarness("23.0")
+    made = create(harness)
     used = replace(made, publications=(Publication("n1"),))
-    put(bench, used)
+    put(harness, used)
     in_use = "failed precondition: volume is still in use"
-    assert refusal(bench.ask(RemoveVolume(made.id))) == in_use
-    put(bench, made)
-    assert bench.ask(RemoveVolume(made.id)) == Removed(made.id)
-    (waiting,) = bench.store.find(Volume)
+    assert refusal(harness.request(RemoveVolume(made.id))) == in_use
+    put(harness, made)
+    assert harness.request(RemoveVolume(made.id)) == Removed(made.id)
+    (waiting,) = harness.store.find(Volume)
     assert waiting.pending_delete, "its plugin has to remove it first"
-    put(bench, used)
-    assert bench.ask(RemoveVolume(made.id, force=True)) == Removed(made.id)
-    assert bench.store.find(Volume) == []
-    assert refusal(bench.ask(RemoveVolume(made.id))) == f"not found: volume {made.id} not found"
+    put(harness, used)
+    assert harness.request(RemoveVolume(made.id, force=True)) == Removed(made.id)
+    assert harness.store.find(Volume) == []
+    assert (
+        refusal(harness.request(RemoveVolume(made.id))) == f"not found: volume {made.id} not found"
+    )
 
 
 def test_swarms_older_than_23_refuse_cluster_volumes():
-    bench = Bench("20.10")
+    harness = ControlApiHarness("20.10")
     text = "unimplemented: cluster volumes need Docker Engine 23.0 or later: this swarm's is older"
     for request in (
         CreateVolume(SPEC),
@@ -147,9 +149,9 @@ def test_swarms_older_than_23_refuse_cluster_volumes():
         RemoveVolume("x"),
         UpdateVolume("x", 1, SPEC),
     ):
-        assert refusal(bench.ask(request)) == text
+        assert refusal(harness.request(request)) == text
     mounts = (Mount("cluster", "data", "/data"),)
     service = ServiceSpec("db", TaskSpec(ContainerSpec("db:1", mounts=mounts)))
-    refused = refusal(bench.ask(CreateService(service)))
+    refused = refusal(harness.request(CreateService(service)))
     assert refused == 'invalid argument: invalid MountType: "cluster"'
-    assert not isinstance(Bench("23.0").ask(CreateService(service)), CallFailed)
+    assert not isinstance(ControlApiHarness("23.0").request(CreateService(service)), CallFailed)

@@ -7,7 +7,7 @@ from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store import Store
-from tests.swarm.manager.manager_group import Trio, create
+from tests.swarm.manager.manager_group import ManagerGroup, create
 
 
 def test_mgr05_a_leader_whose_writes_reach_too_few_hands_over_and_nothing_is_lost():
@@ -39,19 +39,19 @@ def test_a_wedged_leader_that_does_not_step_down_is_detected(monkeypatch):
 
 def test_mgr05_a_transfer_is_retried_once_a_minute_while_no_member_can_take_over():
     """Followers whose disks stand still answer heartbeats, but hold nothing that is new."""
-    trio = Trio()
-    trio["m2"].held = trio["m3"].held = True
-    trio.call("m1", create())
-    trio.advance(30 * SECOND)
-    assert not trio["m1"].records("store.wedged")
-    trio.advance(60 * SECOND)
-    assert trio["m1"].records("store.wedged") == [{"successor": "m2"}]
-    trio.advance(20 * SECOND)
-    assert trio["m1"].records("store.wedged") == [{"successor": "m2"}] * 2
-    assert not trio.manager("m1").store.find(Service)
-    trio["m2"].held = trio["m3"].held = False
-    trio.settle()
-    assert trio.leader == "m1"
-    assert trio.manager("m1").store.find(Service)
-    trio.advance(120 * SECOND)
-    assert len(trio["m1"].records("store.wedged")) == 2
+    managers = ManagerGroup()
+    managers["m2"].held = managers["m3"].held = True
+    managers.call("m1", create())
+    managers.advance(30 * SECOND)
+    assert not managers["m1"].records("store.wedged")
+    managers.advance(60 * SECOND)
+    assert managers["m1"].records("store.wedged") == [{"successor": "m2"}]
+    managers.advance(20 * SECOND)
+    assert managers["m1"].records("store.wedged") == [{"successor": "m2"}] * 2
+    assert not managers.manager("m1").store.find(Service)
+    managers["m2"].held = managers["m3"].held = False
+    managers.settle()
+    assert managers.leader == "m1"
+    assert managers.manager("m1").store.find(Service)
+    managers.advance(120 * SECOND)
+    assert len(managers["m1"].records("store.wedged")) == 2

@@ -10,13 +10,13 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.specs import ContainerSpec, Mount
-from tests.swarm.agent.harness import a_task
+from tests.swarm.agent.harness import build_task
 
 NODE = NodeDescription("host-1")
 
 
 def task_of(**spec):
-    task = a_task()
+    task = build_task()
     container = ContainerSpec("shop/web:1", **spec)
     return replace(
         task,

@@ -13,8 +13,8 @@ from simswarm.worlds.sim.world import SimulatedWorld
 FOUNDER = NodeConfig("m1", "m1", NodeRole.MANAGER, ("m1",), (Member(1, "m1", "m1"),), True)
 
 
-def founded(**spec) -> SimulatedWorld:
-    """`docker swarm init` on m1."""
+def init_swarm(**spec) -> SimulatedWorld:
+    """Return a world in which m1 has run `docker swarm init`."""
     world = SimulatedWorld(1)
     world.add(replace(FOUNDER, cluster=ClusterSpec(**spec)))
     world.boot("m1")
@@ -22,12 +22,12 @@ def founded(**spec) -> SimulatedWorld:
     return world
 
 
-def cluster(world: SimulatedWorld) -> Cluster:
+def get_cluster(world: SimulatedWorld) -> Cluster:
     return world.host("m1").node.manager.store.find(Cluster)[0]
 
 
-def add(world: SimulatedWorld, name: str, token: str = "", **settings) -> None:
-    token = token or cluster(world).root_ca.worker_token
+def add_worker(world: SimulatedWorld, name: str, token: str = "", **settings) -> None:
+    token = token or get_cluster(world).root_ca.worker_token
     world.add(NodeConfig(name, name, NodeRole.WORKER, ("m1",), join_token=token), **settings)
     world.boot(name)
 
@@ -36,31 +36,31 @@ def run(world: SimulatedWorld, span: int) -> None:
     world.run(world.now + span)
 
 
-def own(world: SimulatedWorld, name: str):
+def get_credentials(world: SimulatedWorld, name: str):
     return world.host(name).node.credentials
 
 
-def ask(world, request, name="m1"):
-    answers: list = []
-    world.call(name, request, answers.append, 20 * SECOND)
+def send_request(world, request, name="m1"):
+    responses: list = []
+    world.call(name, request, responses.append, 20 * SECOND)
     run(world, 1 * SECOND)
-    return answers[0]
+    return responses[0]
 
 
-def update(world, *rotate, **spec):
-    found = ask(world, GetCluster()).cluster
+def update_cluster(world, *rotate, **spec):
+    found = send_request(world, GetCluster()).cluster
     request = UpdateCluster(found.id, found.meta.version, replace(found.spec, **spec), rotate)
-    return ask(world, request)
+    return send_request(world, request)
 
 
-def ready(world) -> set[str]:
+def list_ready_nodes(world) -> set[str]:
     nodes = world.host("m1").node.manager.store.find(Node)
     return {node.name for node in nodes if node.status.state is NodeState.READY}
 
 
-def swarm(workers: int = 2):
-    world = founded()
+def build_swarm(workers: int = 2):
+    world = init_swarm()
     for number in range(workers):
-        add(world, f"w{number}")
+        add_worker(world, f"w{number}")
     run(world, 2 * SECOND)
     return world

@@ -99,10 +99,9 @@ class Swarm:
         self.calls = 0
         self._cut: dict[tuple[str, str], None] = {}
         self._stuck: list[tuple[str, int, Send]] = []
-        """Sender, number of its boot and message of everything sent over a cut link: a stream loses
-        nothing, so it's delivered later."""
+        """The messages that wait for a cut link to heal, with their senders and boot counts."""
         self._streams: dict[tuple[str, str, int], tuple[int, int]] = {}
-        """The boots of both ends of a stream: one that outlived an end is broken."""
+        """The boot counts of both ends of each stream. A stream breaks if either end reboots."""
         names = [f"m{n}" for n in range(1, managers + 1)]
         members = tuple(Member(n, name, name) for n, name in enumerate(names, 1))
         self.machines: dict[str, Machine] = {}
@@ -149,11 +148,11 @@ class Swarm:
                     machine.containers[task] = replace(info, running=False, exit_code=255)
 
     def cut(self, one: str, other: str) -> None:
-        """Nothing passes between two machines; it waits, as TCP would have it."""
+        """Cut the link between two machines. As with TCP, messages are delayed and not lost."""
         self._cut[one, other] = None
 
     def heal(self) -> None:
-        """Everything passes again, what waited first."""
+        """Restore all links, and send the delayed messages first."""
         self._cut.clear()
         stuck, self._stuck = self._stuck, []
         for name, boots, send in stuck:
@@ -173,43 +172,43 @@ class Swarm:
             self.now = at
             machine = self.machines[name]
             if machine.node is not None and machine.boots == boot:
-                self._give(machine, given)
+                self._step(machine, given)
         self.now = end
 
     def run_until(self, condition, limit: int = 120 * SECOND) -> int:
-        """Run until something holds; how long that took."""
+        """Run until `condition` is true, and return the elapsed time in nanoseconds."""
         start = self.now
         while not condition():
-            assert self.now - start < limit, "it never came to that"
+            assert self.now - start < limit, "the condition was not met within the time limit"
             self.run(10 * MILLISECOND)
         return self.now - start
 
     def call(self, name: str, request: Any) -> Any:
-        """A client's call; its answer."""
+        """Send a client's request to a node, and return the response."""
         self.calls += 1
         number = self.calls
-        self.give(name, Call(number, Identity("client"), codec.encode(request)))
+        self.inject(name, Call(number, Identity("client"), codec.encode(request)))
         self.run_until(lambda: number in self.replies, 30 * SECOND)
         return self.replies[number]
 
-    def give(self, name: str, given: Input) -> None:
-        """An input, now."""
-        self._at(0, name, given)
+    def inject(self, name: str, given: Input) -> None:
+        """Schedule an input for a node at the current time."""
+        self._schedule(0, name, given)
 
     def records(self, kind: str) -> list[dict[str, Any]]:
         return [fields for _, _, found, fields in self.trace if found == kind]
 
-    # ── parts ────────────────────────────────────────────────────────────────────────────────
+    # ── the driver ───────────────────────────────────────────────────────────────────────────
 
     def _clock(self) -> Now:
         return Now(self.now, WALL + self.now)
 
-    def _at(self, delay: int, name: str, given: Any) -> None:
+    def _schedule(self, delay: int, name: str, given: Any) -> None:
         self._order += 1
         boots = self.machines[name].boots
         heapq.heappush(self._queue, (self.now + delay, self._order, name, boots, given))
 
-    def _give(self, machine: Machine, given: Any) -> None:
+    def _step(self, machine: Machine, given: Any) -> None:
         assert machine.node is not None
         match given:
             case TimerFired(key):
@@ -253,11 +252,11 @@ class Swarm:
         self._streams[stream] = ends
         if target.node is None or broken:
             self._streams.pop(stream)
-            self._at(LATENCY, machine.name, PeerLost(send.target, send.channel))
+            self._schedule(LATENCY, machine.name, PeerLost(send.target, send.channel))
             return
         who = identify(machine.name, machine.chain, target.trust, self._clock().wall)
         deliver = Deliver(machine.name, who, send.frame)
-        self._at(LATENCY, send.target, deliver)
+        self._schedule(LATENCY, send.target, deliver)
 
     def _perform(self, machine: Machine, effects: list[Effect]) -> None:
         for effect in effects:
@@ -269,15 +268,15 @@ class Swarm:
                         self._send(machine, effect)
                 case Write(token=token, owner=owner):
                     machine.pending[token] = effect
-                    self._at(SYNC, machine.name, Written(token, None, owner))
+                    self._schedule(SYNC, machine.name, Written(token, None, owner))
                 case SetTimer(key, at):
                     assert at >= self.now
                     machine.timers[key] = at
-                    self._at(at - self.now, machine.name, TimerFired(key))
+                    self._schedule(at - self.now, machine.name, TimerFired(key))
                 case CancelTimer(key):
                     machine.timers.pop(key, None)
                 case RunEngine():
-                    self._at(TIMES[type(effect.command)], machine.name, effect)
+                    self._schedule(TIMES[type(effect.command)], machine.name, effect)
                 case CancelEngine(id):
                     machine.cancelled.add(id)
                 case Reply():
@@ -313,8 +312,8 @@ class Swarm:
         return Done()
 
     def exit(self, name: str, task: str, code: int) -> None:
-        """A container ends."""
+        """Make a task's container exit with the given code."""
         machine = self.machines[name]
         info = machine.containers[task]
         machine.containers[task] = replace(info, running=False, exit_code=code)
-        self.give(name, EngineEvent(ContainerDied(info.container, task, code)))
+        self.inject(name, EngineEvent(ContainerDied(info.container, task, code)))

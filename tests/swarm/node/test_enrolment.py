@@ -35,7 +35,7 @@ from simswarm.swarm.wire.control import (
 )
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from simswarm.worlds.sim.world import SimulatedWorld
-from tests.swarm.node.enrolment import add, cluster, founded, own, run
+from tests.swarm.node.enrolment import add_worker, get_cluster, get_credentials, init_swarm, run
 
 
 def records(world: SimulatedWorld, kind: str) -> list:
@@ -45,9 +45,9 @@ def records(world: SimulatedWorld, kind: str) -> list:
 
 
 def test_agt13_init_founds_a_swarm_of_one():
-    world = founded()
-    credentials = own(world, "m1")
-    found = cluster(world)
+    world = init_swarm()
+    credentials = get_credentials(world, "m1")
+    found = get_cluster(world)
     assert found.id == credentials.cluster_id
     assert credentials.trust == found.root_ca.certificate
     assert credentials.new_swarm is None, "the root's key is the cluster object's now"
@@ -56,8 +56,8 @@ def test_agt13_init_founds_a_swarm_of_one():
 
 
 def test_agt13_crt11_a_worker_joins_with_its_token():
-    world = founded()
-    add(world, "w1")
+    world = init_swarm()
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
     nodes = world.host("m1").node.manager.store.find(Node)
     assert {(node.name, node.role.name, node.status.state.name) for node in nodes} == {
@@ -76,13 +76,13 @@ def test_agt13_crt11_a_worker_joins_with_its_token():
     ],
 )
 def test_crt04_crt10_crt11_refused_joiners_stay_out_and_say_why(token, why):
-    world = founded()
-    right = cluster(world).root_ca.worker_token
+    world = init_swarm()
+    right = get_cluster(world).root_ca.worker_token
     if token == "wrong secret":
         token = right[:-3] + "aaa"
     elif token == "wrong root":
         token = new_token("sha256:" + "0" * 64, Entropy(1)).text
-    add(world, "w1", token)
+    add_worker(world, "w1", token)
     run(world, 60 * SECOND)
     world.mark_origin()
     (refused,) = records(world, "node.join")
@@ -92,47 +92,47 @@ def test_crt04_crt10_crt11_refused_joiners_stay_out_and_say_why(token, why):
 
 
 def test_agt13_crt05_a_restarted_node_keeps_its_identity():
-    world = founded()
-    add(world, "w1")
+    world = init_swarm()
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
-    before = own(world, "w1")
+    before = get_credentials(world, "w1")
     world.crash("w1")
     world.boot("w1")
     run(world, 2 * SECOND)
-    assert own(world, "w1") == before
+    assert get_credentials(world, "w1") == before
 
 
 def test_a_node_that_lost_its_disk_is_a_new_node():
-    world = founded()
-    add(world, "w1")
+    world = init_swarm()
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
-    before = own(world, "w1").node_id
+    before = get_credentials(world, "w1").node_id
     world.crash("w1", "disk")
     world.boot("w1")
     run(world, 2 * SECOND)
-    assert own(world, "w1").node_id not in ("", before)
+    assert get_credentials(world, "w1").node_id not in ("", before)
 
 
 @pytest.mark.slow
 def test_crt17_certificates_are_renewed_between_half_and_four_fifths_of_their_life():
-    world = founded(certificate_lifetime=2 * HOUR)
+    world = init_swarm(certificate_lifetime=2 * HOUR)
     for number in range(5):
-        add(world, f"w{number}")
+        add_worker(world, f"w{number}")
     run(world, 2 * SECOND)
-    first = {name: own(world, name).chain for name in world.hosts if name != "m1"}
+    first = {name: get_credentials(world, name).chain for name in world.hosts if name != "m1"}
     begin, end = get_validity_period(first["w0"])
     assert end - begin == 3 * HOUR
     world.run(begin + 90 * MINUTE - WALL_EPOCH)
-    assert {name: own(world, name).chain for name in first} == first
+    assert {name: get_credentials(world, name).chain for name in first} == first
     world.run(begin + 144 * MINUTE - WALL_EPOCH)
     for name, chain in first.items():
-        assert own(world, name).chain != chain
-        assert own(world, name).key
+        assert get_credentials(world, name).chain != chain
+        assert get_credentials(world, name).key
 
 
 def test_crt12_a_certificate_that_expired_while_its_node_was_away_is_not_used():
-    world = founded(certificate_lifetime=1 * HOUR)
-    add(world, "w1")
+    world = init_swarm(certificate_lifetime=1 * HOUR)
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
     world.crash("w1")
     run(world, 2 * HOUR)
@@ -146,10 +146,10 @@ def test_crt12_a_certificate_that_expired_while_its_node_was_away_is_not_used():
 
 
 def test_a_machine_whose_certificate_expired_leaves_before_it_joins_again():
-    world = founded(certificate_lifetime=1 * HOUR)
-    add(world, "w1")
+    world = init_swarm(certificate_lifetime=1 * HOUR)
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
-    before = own(world, "w1")
+    before = get_credentials(world, "w1")
     world.crash("w1")
     run(world, 2 * HOUR)
     world.boot("w1")
@@ -160,18 +160,18 @@ def test_a_machine_whose_certificate_expired_leaves_before_it_joins_again():
         run(world, 2 * SECOND)
         return answers[0]
 
-    join = JoinSwarm(("m1",), cluster(world).root_ca.worker_token)
+    join = JoinSwarm(("m1",), get_cluster(world).root_ca.worker_token)
     assert ask(join) == CallFailed("unavailable", IN_A_SWARM_TEXT)
     assert ask(ForceNewCluster()) == CallFailed("unavailable", NOT_A_MANAGER_TEXT)
     assert ask(LeaveSwarm(force=False)) == Left()
     assert ask(LeaveSwarm(force=False)) == CallFailed("unavailable", NOT_IN_A_SWARM_TEXT)
     assert isinstance(ask(join), Info)
-    assert own(world, "w1").node_id != before.node_id
+    assert get_credentials(world, "w1").node_id != before.node_id
 
 
 def test_a_machine_that_waits_to_be_let_in_belongs_to_that_swarm_until_it_leaves():
-    world = founded()
-    token = cluster(world).root_ca.worker_token
+    world = init_swarm()
+    token = get_cluster(world).root_ca.worker_token
     world.add(NodeConfig("w1", "w1", NodeRole.WORKER, ()))
     world.boot("w1")
     world.partition([["w1"], ["m1"]])
@@ -189,25 +189,25 @@ def test_a_machine_that_waits_to_be_let_in_belongs_to_that_swarm_until_it_leaves
     assert ask(LeaveSwarm(force=False)) == Left()
     world.heal()
     run(world, 60 * SECOND)
-    assert own(world, "w1") is None, "it has given up"
+    assert get_credentials(world, "w1") is None, "it has given up"
     assert isinstance(ask(join), Info)
 
 
 @pytest.mark.slow
 def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_force_a_new_cluster():
-    world = founded(certificate_lifetime=1 * HOUR)
-    add(world, "m2", cluster(world).root_ca.manager_token)
+    world = init_swarm(certificate_lifetime=1 * HOUR)
+    add_worker(world, "m2", get_cluster(world).root_ca.manager_token)
     run(world, 10 * SECOND)
-    before = own(world, "m2")
+    before = get_credentials(world, "m2")
     world.crash("m1")
     run(world, 3 * HOUR)
-    assert own(world, "m2") == before
+    assert get_credentials(world, "m2") == before
     assert get_validity_period(before.chain)[1] < world.now + WALL_EPOCH
     answers: list = []
     world.call("m2", ForceNewCluster(), answers.append, 20 * SECOND)
     run(world, 60 * SECOND)
     assert answers == [Info(before.node_id, "m2", controls=True)]
-    after = own(world, "m2")
+    after = get_credentials(world, "m2")
     assert (after.node_id, after.trust) == (before.node_id, before.trust)
     assert get_validity_period(after.chain)[1] > world.now + WALL_EPOCH
     nodes = world.host("m2").node.manager.store.find(Node)
@@ -215,8 +215,8 @@ def test_crt12_a_manager_whose_certificate_expires_without_a_majority_may_force_
 
 
 def test_a_running_node_that_could_not_renew_in_time_is_no_longer_heard():
-    world = founded(certificate_lifetime=1 * HOUR)
-    add(world, "w1")
+    world = init_swarm(certificate_lifetime=1 * HOUR)
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
     world.partition([["w1"], ["m1"]])
     run(world, 2 * HOUR)
@@ -240,20 +240,20 @@ class GiveRole:
 
 
 def test_crt20_a_new_role_in_the_store_becomes_a_new_certificate():
-    world = founded()
-    add(world, "w1")
+    world = init_swarm()
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
     store = world.host("m1").node.manager.store
-    store.update(GiveRole(own(world, "w1").node_id, NodeRole.MANAGER))
+    store.update(GiveRole(get_credentials(world, "w1").node_id, NodeRole.MANAGER))
     run(world, 2 * SECOND)
-    assert own(world, "w1").role is NodeRole.MANAGER
+    assert get_credentials(world, "w1").role is NodeRole.MANAGER
 
 
 def test_crt20_a_node_renews_until_it_has_its_desired_role():
-    world = founded()
-    add(world, "w1")
+    world = init_swarm()
+    add_worker(world, "w1")
     run(world, 2 * SECOND)
-    store, node_id = world.host("m1").node.manager.store, own(world, "w1").node_id
+    store, node_id = world.host("m1").node.manager.store, get_credentials(world, "w1").node_id
     store.update(GiveRole(node_id, NodeRole.MANAGER))
     while store.get(Node, node_id).certificate.role is NodeRole.WORKER:
         run(world, 1 * MILLISECOND)
@@ -261,14 +261,14 @@ def test_crt20_a_node_renews_until_it_has_its_desired_role():
     seen = []
     for _ in range(200):
         run(world, 10 * MILLISECOND)
-        seen.append(own(world, "w1").role)
+        seen.append(get_credentials(world, "w1").role)
     assert NodeRole.MANAGER in seen
     assert seen[-1] is NodeRole.WORKER
 
 
 def test_the_certificate_lifetime_is_set_by_an_operator():
-    world = founded()
-    found = cluster(world)
+    world = init_swarm()
+    found = get_cluster(world)
     spec = replace(found.spec, certificate_lifetime=3 * HOUR)
     answers: list = []
     request = UpdateCluster(found.id, found.meta.version, spec)
@@ -276,9 +276,9 @@ def test_the_certificate_lifetime_is_set_by_an_operator():
     world.call("m1", GetCluster(), answers.append, 20 * SECOND)
     run(world, 1 * SECOND)
     assert answers[1].cluster.spec.certificate_lifetime == 3 * HOUR
-    add(world, "w1")
+    add_worker(world, "w1")
     run(world, 1 * SECOND)
-    begin, end = get_validity_period(own(world, "w1").chain)
+    begin, end = get_validity_period(get_credentials(world, "w1").chain)
     assert end - begin == 4 * HOUR
 
 

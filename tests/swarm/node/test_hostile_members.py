@@ -102,7 +102,7 @@ def said_by(swarm: Swarm, source: str, target: str, frames: list[bytes]) -> None
     assert own is not None
     who = Identity(source, own.node_id, own.role.name.lower(), own.cluster_id)
     for frame in frames:
-        swarm.give(target, Deliver(source, who, frame))
+        swarm.inject(target, Deliver(source, who, frame))
         swarm.run(SECOND // 4)
 
 

@@ -64,7 +64,7 @@ from simswarm.swarm.wire.dispatcher import (
 )
 from simswarm.swarm.wire.forward import ForwardCall, FromLeader, NotLeading, ToLeader
 from simswarm.swarm.wire.raft_join import JoinRaft, JoinRaftRefused
-from tests.swarm.agent.harness import a_task
+from tests.swarm.agent.harness import build_task
 from tests.swarm.node.swarm import WALL, Swarm
 
 WORKER = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
@@ -339,7 +339,7 @@ def test_failed_write_stops_the_node():
     node, _ = boot(IN)
     give(node, EngineResult(1, Done(), "task"))
     deliver(node, "m1", SessionMessage("s1", ModelNode("n1", NodeSpec(name="w1")), ()))
-    task = AssignTask(a_task("t1"))
+    task = AssignTask(build_task("t1"))
     effects = deliver(node, "m1", Assignments("s1", AssignmentsKind.COMPLETE, "", "1", (task,)))
     (write,) = [effect for effect in effects if isinstance(effect, Write)]
     (halt,) = give(node, Written(write.token, "Input/output error", write.owner))
@@ -352,7 +352,7 @@ def test_failed_log_write_stops_a_manager():
     swarm.run(5 * SECOND)
     swarm["m1"].broken_disk = True
     spec = ServiceSpec("web", TaskSpec(ContainerSpec("web:1")))
-    swarm.give("m1", Call(1, Identity("client"), codec.encode(CreateService(spec))))
+    swarm.inject("m1", Call(1, Identity("client"), codec.encode(CreateService(spec))))
     swarm.run(1 * SECOND)
     assert swarm["m1"].halted == "raft log: write or fsync failed: Input/output error"
     assert swarm.replies == {}
@@ -362,7 +362,7 @@ def test_shutdown_halts():
     swarm = Swarm(managers=1, workers=1)
     swarm.run(5 * SECOND)
     for name in ("w1", "m1"):
-        swarm.give(name, Shutdown())
+        swarm.inject(name, Shutdown())
         swarm.run(1 * SECOND)
         assert swarm[name].halted == "shutdown"
 
@@ -370,7 +370,7 @@ def test_shutdown_halts():
 def test_shutdown_waits_for_pending_writes():
     node, _ = boot(IN)
     give(node, EngineResult(1, Done(), "task"))
-    task = AssignTask(a_task("t1"))
+    task = AssignTask(build_task("t1"))
     deliver(node, "m1", SessionMessage("s1", ModelNode("n1", NodeSpec(name="w1")), ()))
     effects = deliver(node, "m1", Assignments("s1", AssignmentsKind.COMPLETE, "", "1", (task,)))
     (first,) = [effect for effect in effects if isinstance(effect, Write)]

@@ -14,7 +14,7 @@ from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.wire.control import GetCluster, Rotate, UnlockSwarm, UpdateCluster
 from simswarm.worlds.sim.world import SimulatedWorld
-from tests.swarm.node.enrolment import FOUNDER, own
+from tests.swarm.node.enrolment import FOUNDER, get_credentials
 
 
 class Taps:
@@ -70,7 +70,7 @@ def test_keys_stay_where_they_belong(seed):
         secrets[f"root {len(secrets)}"] = found.root_ca.key
         secrets[f"unlock {len(secrets)}"] = found.unlock_key
         secrets[f"manager token {len(secrets)}"] = found.root_ca.manager_token.encode()
-        secrets[f"tls {len(secrets)}"] = own(world, "m1").key
+        secrets[f"tls {len(secrets)}"] = get_credentials(world, "m1").key
 
     remember()
     token = found_cluster(world).root_ca.worker_token
@@ -106,7 +106,7 @@ def test_keys_stay_where_they_belong(seed):
         assert not any(secret in record for record in taps.written), name
     # the worker's own key leaves it in no message
     for worker in ("w1", "w2"):
-        assert not any(own(world, worker).key in frame for frame in taps.sent[worker])
+        assert not any(get_credentials(world, worker).key in frame for frame in taps.sent[worker])
 
 
 def test_the_search_finds_a_key_that_is_present():
@@ -115,4 +115,6 @@ def test_the_search_finds_a_key_that_is_present():
     world.add(replace(FOUNDER, members=(Member(1, "m1", "m1"),)))
     world.boot("m1")
     world.run(2 * SECOND)
-    assert any(own(world, "m1").key in image for image in world.host("m1").disk.load().values())
+    assert any(
+        get_credentials(world, "m1").key in image for image in world.host("m1").disk.load().values()
+    )

@@ -37,28 +37,28 @@ _KINDS = {
 }
 
 
-def ids(members: tuple[int, ...]) -> str:
+def format_ids(members: tuple[int, ...]) -> str:
     return " ".join(str(id) for id in members)
 
 
-def belonging(membership: Membership) -> str:
-    """A configuration."""
-    text = f"voters {ids(membership.voters)}"
+def format_membership(membership: Membership) -> str:
+    """Format the voters and learners of a configuration."""
+    text = f"voters {format_ids(membership.voters)}"
     if membership.outgoing:
-        text += f", jointly with {ids(membership.outgoing)}"
+        text += f", jointly with {format_ids(membership.outgoing)}"
     if membership.learners:
-        text += f", learners {ids(membership.learners)}"
+        text += f", learners {format_ids(membership.learners)}"
     if membership.learners_next:
-        text += f", later learners {ids(membership.learners_next)}"
+        text += f", later learners {format_ids(membership.learners_next)}"
     return text
 
 
-def texts(entries: tuple[Entry, ...]) -> str:
-    """Entries: index and content."""
-    return " ".join(f"{entry.index}:{_content(entry)}" for entry in entries)
+def format_entries(entries: tuple[Entry, ...]) -> str:
+    """Format the index and content of each entry."""
+    return " ".join(f"{entry.index}:{_format_content(entry)}" for entry in entries)
 
 
-def _content(entry: Entry) -> str:
+def _format_content(entry: Entry) -> str:
     if entry.kind is EntryKind.NORMAL:
         return entry.data.decode() or "no-op"
     changes = decode_change(entry.data).changes
@@ -66,19 +66,19 @@ def _content(entry: Entry) -> str:
     return f"[{summary or 'leave joint'}]"
 
 
-def describe(message: RaftMessage) -> str:
-    """A message: from whom to whom, in which term, and what it says."""
-    return f"{message.source} -> {message.target}  t{message.term}  {_saying(message)}"
+def format_message(message: RaftMessage) -> str:
+    """Format a message's source, target, term and content."""
+    return f"{message.source} -> {message.target}  t{message.term}  {_format_body(message)}"
 
 
-def _saying(message: RaftMessage) -> str:
+def _format_body(message: RaftMessage) -> str:
     match message:
         case RequestVote() | PreVote() | RequestVoteReply() | PreVoteReply() | TimeoutNow():
-            return _of_elections(message)
+            return _format_election_message(message)
         case ReadProbe() | ReadProbeReply() | ReadRequest() | ReadReply():
-            return _of_reads(message)
+            return _format_read_message(message)
         case AppendEntries(previous_index=index, previous_term=term):
-            what = texts(message.entries) or "nothing"
+            what = format_entries(message.entries) or "nothing"
             return f"append {what} after {index}/t{term}, committed {message.commit}"
         case AppendEntriesReply(rejected=True, index=0):
             return "no, my term is larger"
@@ -87,18 +87,18 @@ def _saying(message: RaftMessage) -> str:
         case AppendEntriesReply():
             return f"have {message.index}"
         case InstallSnapshot(snapshot=snapshot):
-            return f"snapshot {_covering(snapshot)}"
+            return f"snapshot {_format_snapshot(snapshot)}"
         case LeaderHeartbeat():
             return f"heartbeat, committed {message.commit}"
         case LeaderHeartbeatReply():
             return "alive"
 
 
-def _covering(snapshot: Snapshot) -> str:
-    return f"up to {snapshot.index}/t{snapshot.term}: {belonging(snapshot.membership)}"
+def _format_snapshot(snapshot: Snapshot) -> str:
+    return f"up to {snapshot.index}/t{snapshot.term}: {format_membership(snapshot.membership)}"
 
 
-def _of_elections(
+def _format_election_message(
     message: RequestVote | PreVote | RequestVoteReply | PreVoteReply | TimeoutNow,
 ) -> str:
     match message:
@@ -115,7 +115,7 @@ def _of_elections(
             return "stand for election now"
 
 
-def _of_reads(message: ReadProbe | ReadProbeReply | ReadRequest | ReadReply) -> str:
+def _format_read_message(message: ReadProbe | ReadProbeReply | ReadRequest | ReadReply) -> str:
     match message:
         case ReadProbe():
             return f"do you follow me? round {message.round}"
@@ -129,16 +129,15 @@ def _of_reads(message: ReadProbe | ReadProbeReply | ReadRequest | ReadReply) -> 
             return f"number {message.request}: at {message.index}"
 
 
-def standing(id: int, soft: SoftState) -> str:
+def format_role(id: int, soft: SoftState) -> str:
     """Return a member's role and term as a sentence."""
     if soft.role is Role.FOLLOWER and soft.leader:
         return f"{id} follows {soft.leader} in term {soft.term}"
     return f"{id} is {soft.role.name.lower()} in term {soft.term}"
 
 
-def log_line(node: RawNode) -> str:
-    """Return a member's role, term and commit index, and the terms of its log entries, as a
-    line."""
+def format_status(node: RawNode) -> str:
+    """Format a member's role, term and commit index, and the terms of its log entries."""
     raft = node.raft
     terms = [str(entry.term) for entry in raft.log.entries()]
     if raft.log.compacted_index:
@@ -147,8 +146,8 @@ def log_line(node: RawNode) -> str:
     return f"{raft.id} {raft.role.name.lower()} {what}"
 
 
-def follower(id: int, peer: Progress, *, learns: bool) -> str:
-    """A follower as its leader sees it."""
-    under_way = f", {len(peer.inflight)} under way" if peer.inflight else ""
-    caught_up = ", caught up" if learns and peer.caught_up else ""
-    return f"{id}: {peer.state.name.lower()}, has {peer.match}{under_way}{caught_up}"
+def format_progress(id: int, peer: Progress, *, is_learner: bool) -> str:
+    """Format a follower's replication progress, as its leader tracks it."""
+    in_flight = f", {len(peer.inflight)} under way" if peer.inflight else ""
+    caught_up = ", caught up" if is_learner and peer.caught_up else ""
+    return f"{id}: {peer.state.name.lower()}, has {peer.match}{in_flight}{caught_up}"

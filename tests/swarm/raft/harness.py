@@ -15,7 +15,7 @@ from simswarm.swarm.raft import Entry, HardState, RaftConfig, RaftMessage, RawNo
 
 
 class FixedEntropy(Entropy):
-    """Draws the same offset each time: election time-outs a test can count on."""
+    """An entropy source with a constant offset, which makes election timeouts predictable."""
 
     __slots__ = ("offset",)
 
@@ -27,8 +27,8 @@ class FixedEntropy(Entropy):
         return min(low + self.offset, high)
 
 
-def log_of(terms: Iterable[int]) -> tuple[Entry, ...]:
-    """A log with these terms; an entry's data tells its place."""
+def build_log(terms: Iterable[int]) -> tuple[Entry, ...]:
+    """Build a log with the given terms. Each entry's data is its term and index."""
     return tuple(
         Entry(term, index, b"%d.%d" % (term, index)) for index, term in enumerate(terms, 1)
     )
@@ -45,19 +45,19 @@ def member(
     offset: int = 0,
     **settings: object,
 ) -> RawNode:
-    """A member that has just started with this disk: a log of these terms, a term, a vote."""
+    """Start a member from the given log terms, current term, vote and commit index."""
     if term is None:
         term = max(terms, default=0)
     return RawNode(
         RaftConfig(id, tuple(members), **settings),  # type: ignore[arg-type]
         FixedEntropy(offset),
         hard_state=HardState(term, vote, commit),
-        entries=log_of(terms),
+        entries=build_log(terms),
     )
 
 
 def settle(node: RawNode) -> list[Ready]:
-    """Take and persist everything; the batches."""
+    """Process and persist all of a member's `Ready` batches, and return the batches."""
     batches = []
     while node.has_ready():
         batch = node.ready()
@@ -70,18 +70,18 @@ def settle(node: RawNode) -> list[Ready]:
 
 
 def drain(node: RawNode) -> list[RaftMessage]:
-    """Take and persist everything; the messages."""
+    """Process and persist all of a member's `Ready` batches, and return their messages."""
     return [out.message for batch in settle(node) for out in batch.messages]
 
 
-def say(node: RawNode, *messages: RaftMessage) -> list[RaftMessage]:
-    """Give a member messages; what it answers."""
+def deliver(node: RawNode, *messages: RaftMessage) -> list[RaftMessage]:
+    """Deliver messages to a member, and return the messages that it sends."""
     for message in messages:
         node.step(message)
     return drain(node)
 
 
-def terms_of(node: RawNode) -> list[int]:
+def list_terms(node: RawNode) -> list[int]:
     return [entry.term for entry in node.raft.log.entries()]
 
 
@@ -94,11 +94,11 @@ class Group:
         self.cut: set[tuple[int, int]] = set()
         self.applied: dict[int, list[Entry]] = {id: [] for id in self.nodes}
         self.seen: list[RaftMessage] = []
-        """Everything sent, also what a cut link swallowed."""
+        """All sent messages, including those that a cut link dropped."""
 
     @classmethod
     def of(cls, size: int, **settings: object) -> Group:
-        """New members 1 .. size; time-outs 10, 11, 12 …, so that ties are broken by id."""
+        """Create members 1 to `size`, with election timeouts of 10, 11, 12 … ticks."""
         members = tuple(range(1, size + 1))
         return cls(member(id, members, offset=id - 1, **settings) for id in members)
 
@@ -113,13 +113,13 @@ class Group:
                 if (out.message.source, out.message.target) not in self.cut:
                     self.wire.append(out.message)
 
-    def pump(self, limit: int = 10_000) -> None:
-        """Deliver until nothing is left to say."""
+    def deliver_all(self, limit: int = 10_000) -> None:
+        """Deliver messages until none is in flight."""
         for id in self.nodes:
             self.collect(id)
         while self.wire:
             limit -= 1
-            assert limit, "the members never stop talking"
+            assert limit, "the group never becomes idle"
             message = self.wire.popleft()
             self.nodes[message.target].step(message)
             self.collect(message.target)
@@ -127,23 +127,23 @@ class Group:
     def tick(self, id: int, times: int = 1) -> None:
         for _ in range(times):
             self.nodes[id].tick()
-            self.pump()
+            self.deliver_all()
 
     def tick_all(self, times: int = 1) -> None:
         for _ in range(times):
             for node in self.nodes.values():
                 node.tick()
-            self.pump()
+            self.deliver_all()
 
     def elect(self, id: int) -> None:
         self.nodes[id].campaign()
-        self.pump()
+        self.deliver_all()
         assert self.nodes[id].raft.role is Role.LEADER
 
     def propose(self, id: int, data: bytes) -> int:
         index = self.nodes[id].propose(data)
         assert index is not None
-        self.pump()
+        self.deliver_all()
         return index
 
     def isolate(self, id: int) -> None:

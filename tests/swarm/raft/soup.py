@@ -1,8 +1,8 @@
 """Raft members on a network that loses, duplicates and reorders messages (a "message soup").
 
 Disks lose unsynced writes. There is no clock and no simulator: the caller picks each event. The
-observer's invariants must hold for any sequence of events. `calm` then delivers all messages, after
-which the group must have a leader and identical logs.
+observer's invariants must hold for any sequence of events. `run_without_faults` then delivers all
+messages, after which the group must have a leader and identical logs.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from dataclasses import dataclass, field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.raft import Entry, HardState, RaftConfig, RaftMessage, RawNode, ReadState, Role
 from simswarm.swarm.raft.messages import Snapshot
-from tests.swarm.raft.observer import Image, Observer, must
+from tests.swarm.raft.observer import DiskImage, Observer, require
 
-CROWD = 60
-"""More messages than this under way, and the oldest is lost."""
+MAX_IN_FLIGHT = 60
+"""The network's capacity in messages. Beyond it, the oldest message is dropped."""
 
 
 @dataclass
 class Write:
-    """A write under way."""
+    """A disk write that is not yet durable."""
 
     hard_state: HardState | None
     entries: tuple[Entry, ...]
@@ -34,36 +34,36 @@ class Host:
     """One member with its disk; `node` is None while it is down."""
 
     id: int
-    image: Image
+    image: DiskImage
     node: RawNode | None = None
     boots: int = 0
-    given: int = 0
-    done: int = 0
+    started_writes: int = 0
+    completed_writes: int = 0
     writes: deque[Write] = field(default_factory=deque)
     held: deque[tuple[int, RaftMessage, tuple[Entry, ...]]] = field(default_factory=deque)
-    """Messages that wait for a write, with the log they were said of."""
+    """Messages that wait for a write: the write's number, the message and the sender's log."""
     reads: dict[int, int] = field(default_factory=dict)
-    """Reads under way, and how far anybody had committed when they were asked for."""
+    """The group's highest commit index at the start of each pending read."""
 
 
 class Soup:
-    """A group and what is under way between its members."""
+    """A Raft group with its in-flight messages and pending writes."""
 
     def __init__(self, size: int, seed: int, **settings: object) -> None:
         settings.setdefault("election_ticks", 3)
         self.members = tuple(range(1, size + 1))
         self.entropy = Entropy(seed)
         self.settings = settings
-        self.hosts = [Host(id, Image()) for id in self.members]
+        self.hosts = [Host(id, DiskImage()) for id in self.members]
         self.images = {host.id: host.image for host in self.hosts}
         self.observer = Observer(self.images, self.members)
         self.wire: list[RaftMessage] = []
         self.proposals = 0
-        self.crowd = CROWD
-        self.questions = 0
-        self.away: list[int] = []
-        """Members whose messages are all lost, to and fro."""
-        self.answers = 0
+        self.max_in_flight = MAX_IN_FLIGHT
+        self.requested_reads = 0
+        self.isolated: list[int] = []
+        """Members whose incoming and outgoing messages are dropped."""
+        self.completed_reads = 0
         self.installed = 0
         for host in self.hosts:
             self.boot(host)
@@ -71,60 +71,64 @@ class Soup:
     def pick(self, number: int) -> Host:
         return self.hosts[number % len(self.hosts)]
 
-    # ── events: each takes any number ────────────────────────────────────────────────────────
+    # ── events: an arbitrary number selects the member or message ────────────────────────────
 
     def tick(self, number: int) -> None:
         host = self.pick(number)
         if host.node is not None:
             host.node.tick()
-            self.after(host)
+            self.process_ready(host)
 
     def campaign(self, number: int) -> None:
         host = self.pick(number)
         if host.node is not None:
             host.node.campaign()
-            self.after(host)
+            self.process_ready(host)
 
     def propose(self, number: int) -> None:
-        leaders = [h for h in self.hosts if h.node and h.node.raft.role is Role.LEADER]
+        leaders = [host for host in self.hosts if host.node and host.node.raft.role is Role.LEADER]
         if leaders:
             host = leaders[number % len(leaders)]
             self.proposals += 1
             busy = host.node.raft.transferee or host.node.raft.steps_down_at
             index = host.node.propose(b"p%d" % self.proposals)
-            must((index is None) == bool(busy), "a leader proposes unless it hands over or leaves")
-            self.after(host)
+            require(
+                (index is None) == bool(busy), "a leader proposes unless it hands over or leaves"
+            )
+            self.process_ready(host)
 
     def read(self, number: int) -> None:
         host = self.pick(number)
         if host.node is not None:
-            self.questions += 1
-            host.reads[self.questions] = len(self.observer.committed)
-            if not host.node.read_index(self.questions):
-                del host.reads[self.questions]
-            self.after(host)
+            self.requested_reads += 1
+            host.reads[self.requested_reads] = len(self.observer.committed)
+            if not host.node.read_index(self.requested_reads):
+                del host.reads[self.requested_reads]
+            self.process_ready(host)
 
     def cut(self, number: int) -> None:
-        """Nothing to or from a member, most often one that leads, until `heal`."""
-        leaders = [h for h in self.hosts if h.node and h.node.raft.role is Role.LEADER]
+        """Isolate one member, usually a leader, until the next `heal` or `cut`."""
+        leaders = [host for host in self.hosts if host.node and host.node.raft.role is Role.LEADER]
         host = leaders[0] if leaders and number % 3 else self.pick(number)
-        self.away = [host.id]
-        self.wire = [m for m in self.wire if host.id not in (m.source, m.target)]
+        self.isolated = [host.id]
+        self.wire = [
+            message for message in self.wire if host.id not in (message.source, message.target)
+        ]
 
     def heal(self, number: int) -> None:
-        self.away = []
+        self.isolated = []
 
     def deliver(self, number: int) -> None:
         if self.wire:
-            self.hand_over(self.wire.pop(number % len(self.wire)))
+            self.deliver_message(self.wire.pop(number % len(self.wire)))
 
     def deliver_oldest(self, number: int) -> None:
         if self.wire:
-            self.hand_over(self.wire.pop(0))
+            self.deliver_message(self.wire.pop(0))
 
-    def double(self, number: int) -> None:
+    def duplicate(self, number: int) -> None:
         if self.wire:
-            self.hand_over(self.wire[number % len(self.wire)])
+            self.deliver_message(self.wire[number % len(self.wire)])
 
     def lose(self, number: int) -> None:
         if self.wire:
@@ -134,11 +138,14 @@ class Soup:
         host = self.pick(number)
         if host.writes:
             self.finish_write(host)
-            self.after(host)
+            self.process_ready(host)
 
     def crash(self, number: int) -> None:
-        """Unsynced writes are lost, but any number of the oldest may have reached the disk, and of
-        the next one the beginning: entries stand before the hard state."""
+        """Crash a member, and lose some of its unsynced writes.
+
+        Any number of the oldest writes may have reached the disk. The next write may be torn: a
+        prefix of its entries survives without the hard state, which is written last.
+        """
         host = self.pick(number)
         if host.node is None:
             return
@@ -161,11 +168,11 @@ class Soup:
         if host.node is None:
             self.boot(host)
 
-    # ── what follows from them ───────────────────────────────────────────────────────────────
+    # ── processing of effects ────────────────────────────────────────────────────────────────
 
     def boot(self, host: Host) -> None:
         host.boots += 1
-        host.given = host.done = 0
+        host.started_writes = host.completed_writes = 0
         host.node = RawNode(
             RaftConfig(host.id, self.members, **self.settings),  # type: ignore[arg-type]
             self.entropy.fork(f"{host.id}/{host.boots}"),
@@ -174,76 +181,76 @@ class Soup:
             snapshot=host.image.snapshot,
         )
         self.observer.on_boot(host.id, host.node)
-        self.after(host)
+        self.process_ready(host)
 
-    def hand_over(self, message: RaftMessage) -> None:
+    def deliver_message(self, message: RaftMessage) -> None:
         host = self.hosts[message.target - 1]
         if host.node is not None:
             host.node.step(message)
-            self.after(host)
+            self.process_ready(host)
 
-    def after(self, host: Host) -> None:
-        """Look, take all work, look again."""
+    def process_ready(self, host: Host) -> None:
+        """Process a member's `Ready` batches, and check the invariants before and after each."""
         node = host.node
         assert node is not None
-        self.look(host, node)
+        self.check_member(host, node)
         while node.has_ready():
             batch = node.ready()
             if batch.hard_state is not None or batch.entries or batch.snapshot is not None:
                 host.writes.append(Write(batch.hard_state, batch.entries, batch.snapshot))
-                host.given += 1
+                host.started_writes += 1
             if batch.snapshot is not None:
                 self.observer.on_load(host.id, batch.snapshot)
                 self.installed += 1
             log = self.observer.history(node.raft)
             for out in batch.messages:
-                if out.durable_first and host.given > host.done:
-                    host.held.append((host.given, out.message, log))
+                if out.durable_first and host.started_writes > host.completed_writes:
+                    host.held.append((host.started_writes, out.message, log))
                 else:
-                    self.leave(out.message, log)
+                    self.send(out.message, log)
             for entry in batch.committed:
                 self.observer.on_apply(host.id, entry)
             for state in batch.read_states:
-                self.answered(host, state)
-            self.look(host, node)
+                self.check_read(host, state)
+            self.check_member(host, node)
 
-    def answered(self, host: Host, state: ReadState) -> None:
-        """A member can answer a read: nothing committed before it was asked may be missing."""
+    def check_read(self, host: Host, state: ReadState) -> None:
+        """Check that a read includes every entry that was committed before the read began."""
         needed = host.reads.pop(state.request)
         if state.index is not None:
-            self.answers += 1
-            must(state.index >= needed, f"I15 {host.id} reads {state.index}, not {needed}")
-            must(host.node.raft.applied >= state.index, f"I15 {host.id} hasn't applied its read")
+            self.completed_reads += 1
+            require(state.index >= needed, f"I15 {host.id} reads {state.index}, not {needed}")
+            require(host.node.raft.applied >= state.index, f"I15 {host.id} hasn't applied its read")
 
-    def look(self, host: Host, node: RawNode) -> None:
-        must(not node.raft.fatal_error, f"I18 at {host.id}: {node.raft.fatal_error}")
+    def check_member(self, host: Host, node: RawNode) -> None:
+        require(not node.raft.fatal_error, f"I18 at {host.id}: {node.raft.fatal_error}")
         self.observer.on_event(host.id, node)
         node.check_invariants()
 
     def finish_write(self, host: Host) -> None:
         write = host.writes.popleft()
         host.image.write(write.hard_state, write.entries, write.snapshot)
-        host.done += 1
-        while host.held and host.held[0][0] <= host.done:
+        host.completed_writes += 1
+        while host.held and host.held[0][0] <= host.completed_writes:
             _, message, log = host.held.popleft()
-            self.leave(message, log)
+            self.send(message, log)
         last = write.entries[-1] if write.entries else write.snapshot
         if host.node is not None and last is not None:
             host.node.persisted(last.term, last.index)
 
-    def leave(self, message: RaftMessage, log: tuple[Entry, ...]) -> None:
-        self.observer.on_leave(message, log)
-        if message.source in self.away or message.target in self.away:
+    def send(self, message: RaftMessage, log: tuple[Entry, ...]) -> None:
+        self.observer.on_send(message, log)
+        if message.source in self.isolated or message.target in self.isolated:
             return
         self.wire.append(message)
-        if len(self.wire) > self.crowd:
+        if len(self.wire) > self.max_in_flight:
             self.wire.pop(0)
 
-    # ── the quiet phase ──────────────────────────────────────────────────────────────────────
+    # ── the fault-free phase ─────────────────────────────────────────────────────────────────
 
-    def calm(self, rounds: int) -> None:
-        """Everybody up; every tick all writes end and everything arrives in order."""
-        self.become_quiet()
+    def run_without_faults(self, rounds: int) -> None:
+        """Start all members, then complete all writes and deliveries after each round of ticks."""
+        self.stop_message_loss()
         for host in self.hosts:
             self.restart(host.id - 1)
         for _ in range(rounds):
@@ -251,10 +258,10 @@ class Soup:
                 self.tick(host.id - 1)
             self.quiesce()
 
-    def become_quiet(self) -> None:
-        """Nothing is lost any more."""
-        self.away = []
-        self.crowd = 1 << 20
+    def stop_message_loss(self) -> None:
+        """End the isolation of members, and lift the limit on in-flight messages."""
+        self.isolated = []
+        self.max_in_flight = 1 << 20
 
     def quiesce(self) -> None:
         for _ in range(10_000):
@@ -265,18 +272,18 @@ class Soup:
                 self.deliver_oldest(0)
             else:
                 return
-        must(False, "the members never stop talking")
+        require(False, "the group never becomes idle")
 
     def check_agreement(self) -> None:
-        """After calm: one leader, and a new proposal is applied by everybody."""
-        leaders = [h for h in self.hosts if h.node and h.node.raft.role is Role.LEADER]
-        must(len(leaders) == 1, f"V1 {len(leaders)} leaders after a quiet time")
+        """Check that the group has one leader, and that every member applies a new proposal."""
+        leaders = [host for host in self.hosts if host.node and host.node.raft.role is Role.LEADER]
+        require(len(leaders) == 1, f"V1 {len(leaders)} leaders after a quiet time")
         node = leaders[0].node
         index = node.propose(b"last")
-        self.after(leaders[0])
+        self.process_ready(leaders[0])
         self.quiesce()
         for host in self.hosts:
-            must(host.node.raft.applied == index, f"V4 member {host.id} lags behind")
+            require(host.node.raft.applied == index, f"V4 member {host.id} lags behind")
 
 
 EVENTS = {
@@ -285,7 +292,7 @@ EVENTS = {
     "deliver_oldest": 15,
     "write": 28,
     "propose": 8,
-    "double": 4,
+    "duplicate": 4,
     "lose": 5,
     "crash": 1,
     "restart": 8,
@@ -294,14 +301,16 @@ EVENTS = {
 """Event → its relative frequency."""
 
 
-def stir(seed: int, steps: int = 2000, events: dict[str, int] = EVENTS, **settings: object) -> Soup:
-    """A soup after that many random events."""
-    chance = random.Random(seed)
-    size = chance.choice((2, 3, 3, 3, 4, 5))
-    settings.setdefault("check_quorum", chance.random() < 0.5)
-    settings.setdefault("max_message_bytes", chance.choice((1, 6, 65_535)))
-    settings.setdefault("max_inflight", chance.choice((1, 2, 256)))
+def run_random_events(
+    seed: int, steps: int = 2000, events: dict[str, int] = EVENTS, **settings: object
+) -> Soup:
+    """Create a group with random settings, apply `steps` random events, and return the group."""
+    rng = random.Random(seed)
+    size = rng.choice((2, 3, 3, 3, 4, 5))
+    settings.setdefault("check_quorum", rng.random() < 0.5)
+    settings.setdefault("max_message_bytes", rng.choice((1, 6, 65_535)))
+    settings.setdefault("max_inflight", rng.choice((1, 2, 256)))
     soup = Soup(size, seed, **settings)
-    for event in chance.choices(list(events), list(events.values()), k=steps):
-        getattr(soup, event)(chance.randrange(1 << 16))
+    for event in rng.choices(list(events), list(events.values()), k=steps):
+        getattr(soup, event)(rng.randrange(1 << 16))
     return soup

@@ -12,7 +12,7 @@ from simswarm.swarm.raft import (
     RequestVoteReply,
     Role,
 )
-from tests.swarm.raft.harness import Group, drain, member, say
+from tests.swarm.raft.harness import Group, deliver, drain, member
 
 
 def test_a_leader_without_contact_to_a_quorum_steps_down_in_its_own_term():
@@ -45,10 +45,10 @@ def test_without_check_quorum_a_leader_stays_alone():
 @pytest.mark.parametrize("silence", [0, 5, 9, 10, 15])
 def test_a_follower_in_contact_with_its_leader_ignores_vote_requests(silence):
     node = member(offset=9)
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(silence):
         node.tick()
-    answers = say(node, RequestVote(5, 3, 1, 9, 4))
+    answers = deliver(node, RequestVote(5, 3, 1, 9, 4))
     if silence < 10:
         assert answers == []
         assert (node.raft.term, node.raft.leader) == (1, 2)
@@ -58,8 +58,10 @@ def test_a_follower_in_contact_with_its_leader_ignores_vote_requests(silence):
 
 def test_a_campaign_that_the_leader_asked_for_is_not_ignored():
     node = member()
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
-    assert say(node, RequestVote(2, 3, 1, 0, 0, transfer=True)) == [RequestVoteReply(2, 1, 3, True)]
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
+    assert deliver(node, RequestVote(2, 3, 1, 0, 0, transfer=True)) == [
+        RequestVoteReply(2, 1, 3, True)
+    ]
 
 
 def test_a_leader_ignores_vote_requests_while_it_leads():
@@ -68,22 +70,22 @@ def test_a_leader_ignores_vote_requests_while_it_leads():
     for _ in range(30):
         group.tick(1)
         group[1].step(RequestVote(7, 3, 1, 9, 6))
-        group.pump()
+        group.deliver_all()
     assert (group[1].raft.role, group[1].raft.term) == (Role.LEADER, 1)
 
 
 def test_without_check_quorum_a_vote_request_is_heard_at_once():
     node = member(check_quorum=False)
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
-    assert say(node, RequestVote(5, 3, 1, 0, 0)) == [RequestVoteReply(5, 1, 3, True)]
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
+    assert deliver(node, RequestVote(5, 3, 1, 0, 0)) == [RequestVoteReply(5, 1, 3, True)]
 
 
 @pytest.mark.parametrize("message", [LeaderHeartbeat(2, 2, 1, 0), AppendEntries(2, 2, 1, 0, 0, 0)])
 def test_an_old_leader_learns_the_larger_term(message):
     node = member(term=6)
-    assert say(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
+    assert deliver(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
     silent = member(term=6, check_quorum=False)
-    assert say(silent, message) == []
+    assert deliver(silent, message) == []
 
 
 def test_a_member_that_ran_ahead_while_cut_off_comes_back():

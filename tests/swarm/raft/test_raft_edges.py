@@ -31,7 +31,7 @@ from simswarm.swarm.raft import (
 from simswarm.swarm.raft.membership import add_voter, remove
 from simswarm.swarm.raft.sessions import SessionTable, Verdict
 from simswarm.swarm.raft.step import TERM_LIMIT
-from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, member, settle
 
 # ── elections ────────────────────────────────────────────────────────────────────────────────
 
@@ -40,7 +40,7 @@ def test_granting_a_vote_resets_the_election_timeout():
     node = member()
     for _ in range(9):
         node.tick()
-    say(node, RequestVote(1, 2, 1, 0, 0))
+    deliver(node, RequestVote(1, 2, 1, 0, 0))
     for _ in range(9):
         node.tick()
     assert node.raft.role is Role.FOLLOWER
@@ -53,14 +53,14 @@ def test_a_promise_lasts_an_election_timeout_also_after_a_start(ticks, votes):
     node = member(lease_reads=True, offset=9)
     for _ in range(ticks):
         node.tick()
-    assert bool(say(node, RequestVote(1, 2, 1, 0, 0))) is votes
+    assert bool(deliver(node, RequestVote(1, 2, 1, 0, 0))) is votes
     node = member(lease_reads=True, offset=9)
     for _ in range(15):
         node.tick()
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(ticks):
         node.tick()
-    assert bool(say(node, RequestVote(2, 3, 1, 0, 0))) is votes
+    assert bool(deliver(node, RequestVote(2, 3, 1, 0, 0))) is votes
 
 
 def outsider(**settings: object):
@@ -73,26 +73,26 @@ def outsider(**settings: object):
 
 def test_a_removed_voter_that_hears_a_leader_does_not_campaign():
     node = outsider(pre_vote=True)
-    say(node, LeaderHeartbeat(1, 2, 1, 3))
-    say(node, PreVote(2, 3, 1, 1, 1))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 3))
+    deliver(node, PreVote(2, 3, 1, 1, 1))
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 2)
     node = outsider(pre_vote=True)
-    say(node, PreVote(2, 3, 1, 1, 1))
+    deliver(node, PreVote(2, 3, 1, 1, 1))
     assert node.raft.role is Role.PRECANDIDATE
 
 
 def test_a_removed_voter_that_grants_its_vote_does_not_campaign():
     node = outsider(pre_vote=True)
-    (answer,) = say(node, PreVote(2, 3, 1, 3, 1))
+    (answer,) = deliver(node, PreVote(2, 3, 1, 3, 1))
     assert answer.granted
     assert node.raft.role is Role.FOLLOWER
 
 
 def test_the_maximum_term_is_accepted():
     node = member()
-    say(node, RequestVote(TERM_LIMIT, 2, 1, 0, 0))
+    deliver(node, RequestVote(TERM_LIMIT, 2, 1, 0, 0))
     assert node.raft.term == TERM_LIMIT
-    say(node, RequestVote(TERM_LIMIT + 1, 2, 1, 0, 0))
+    deliver(node, RequestVote(TERM_LIMIT + 1, 2, 1, 0, 0))
     assert (node.raft.term, node.raft.ignored) == (TERM_LIMIT, 1)
 
 
@@ -107,12 +107,12 @@ def test_the_maximum_term_is_accepted():
 )
 def test_a_leader_of_the_current_or_a_newer_term_is_followed(message):
     node = member()
-    say(node, message)
+    deliver(node, message)
     assert (node.raft.role, node.raft.term, node.raft.leader) == (Role.FOLLOWER, 1, 2)
     node = member()
     node.campaign()
     drain(node)
-    say(node, message)
+    deliver(node, message)
     assert (node.raft.role, node.raft.term, node.raft.leader) == (Role.FOLLOWER, 1, 2)
 
 
@@ -124,7 +124,7 @@ def in_role(role: Role):
         node.campaign()
         drain(node)
     if role is Role.LEADER:
-        say(node, RequestVoteReply(2, 2, 1, True))
+        deliver(node, RequestVoteReply(2, 2, 1, True))
     assert node.raft.role is role
     return node
 
@@ -133,7 +133,7 @@ def in_role(role: Role):
 def test_a_non_leader_refuses_a_read(role):
     node = in_role(role)
     term = node.raft.term
-    assert say(node, ReadRequest(term, 2, 1, 7)) == [ReadReply(term, 1, 2, 7, 0)]
+    assert deliver(node, ReadRequest(term, 2, 1, 7)) == [ReadReply(term, 1, 2, 7, 0)]
 
 
 @pytest.mark.parametrize(
@@ -148,19 +148,19 @@ def test_a_non_leader_refuses_a_read(role):
 def test_every_role_responds_to_pre_votes_and_requests_of_its_own_term(role, granted):
     node = in_role(role)
     term = node.raft.term
-    asked = say(node, PreVote(term, 2, 1, 5, term))
+    asked = deliver(node, PreVote(term, 2, 1, 5, term))
     assert asked == [PreVoteReply(term, 1, 2, granted)]
-    asked = say(node, RequestVote(term, 2, 1, 5, term))
+    asked = deliver(node, RequestVote(term, 2, 1, 5, term))
     assert asked == [RequestVoteReply(term, 1, 2, granted)]
     assert node.raft.role is role
 
 
 def test_a_pre_candidate_follows_a_probing_leader_and_campaigns_on_timeout_now():
     node = in_role(Role.PRECANDIDATE)
-    assert say(node, ReadProbe(1, 2, 1, 3)) == [ReadProbeReply(1, 1, 2, 3)]
+    assert deliver(node, ReadProbe(1, 2, 1, 3)) == [ReadProbeReply(1, 1, 2, 3)]
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 2)
     node = in_role(Role.PRECANDIDATE)
-    say(node, TimeoutNow(1, 2, 1))
+    deliver(node, TimeoutNow(1, 2, 1))
     assert (node.raft.role, node.raft.term) == (Role.CANDIDATE, 2)
 
 
@@ -182,7 +182,7 @@ def test_a_pre_candidate_follows_a_probing_leader_and_campaigns_on_timeout_now()
 )
 def test_impossible_messages_are_counted_each_time(message):
     node = member()
-    say(node, message, message, message)
+    deliver(node, message, message, message)
     assert node.raft.ignored == 3
     assert node.raft.fatal_error == ""
 
@@ -191,15 +191,15 @@ def test_an_acknowledgement_of_the_future_is_counted_each_time():
     node = member()
     node.campaign()
     drain(node)
-    say(node, RequestVoteReply(1, 2, 1, True))
-    say(node, *[AppendEntriesReply(1, 2, 1, 9)] * 3)
+    deliver(node, RequestVoteReply(1, 2, 1, True))
+    deliver(node, *[AppendEntriesReply(1, 2, 1, 9)] * 3)
     assert node.raft.ignored == 3
 
 
 def test_the_first_committed_entry_may_be_contradicted_too():
     node = member(terms=(1,), commit=1)
     settle(node)
-    say(node, AppendEntries(2, 2, 1, 1, 2, 0))
+    deliver(node, AppendEntries(2, 2, 1, 1, 2, 0))
     assert node.raft.fatal_error.startswith("the leader has term 2 at index 1")
 
 
@@ -208,7 +208,7 @@ def test_the_first_committed_entry_may_be_contradicted_too():
 
 def shortened() -> Log:
     """Entries 4 to 7 of terms 2 2 3 3; before them a snapshot up to 3. Committed up to 5."""
-    log = Log(log_of([1, 1, 2, 2, 2, 3, 3]), committed=5, applied=5)
+    log = Log(build_log([1, 1, 2, 2, 2, 3, 3]), committed=5, applied=5)
     log.compact(2)
     log.compact(3)
     assert (log.compacted_index, log.compacted_term, log.last_index) == (3, 2, 7)
@@ -245,7 +245,7 @@ def test_terms_must_not_fall_at_the_floor_either():
 
 
 def test_a_membership_change_is_searched_only_in_the_given_range():
-    entries = [*log_of([1, 1, 1, 1, 1, 1])]
+    entries = [*build_log([1, 1, 1, 1, 1, 1])]
     entries[4] = Entry(1, 5, b"change", EntryKind.CONFIG)
     log = Log(entries, committed=6, applied=4)
     log.compact(2)
@@ -270,7 +270,7 @@ def test_a_batch_takes_as_many_entries_as_fit(limit, count):
 
 
 def test_raising_the_commit_index_says_whether_it_rose():
-    log = Log(log_of([1, 1]))
+    log = Log(build_log([1, 1]))
     assert [log.commit_to(1), log.commit_to(1), log.commit_to(0), log.commit_to(2)] == [
         True,
         False,
@@ -280,7 +280,7 @@ def test_raising_the_commit_index_says_whether_it_rose():
 
 
 def test_a_snapshot_must_be_ahead_to_replace_the_log():
-    log = Log(log_of([1, 1]), committed=2)
+    log = Log(build_log([1, 1]), committed=2)
     with pytest.raises(AssertionError):
         log.restore(Snapshot(2, 1, Membership((1,)), b""))
 
@@ -334,7 +334,7 @@ def test_only_members_that_have_not_answered_are_asked_again():
     node = group[1]
     node.read_index(1)
     drain(node)
-    say(node, ReadProbeReply(1, 2, 1, 1))
+    deliver(node, ReadProbeReply(1, 2, 1, 1))
     node.tick()
     asked = [m.target for m in drain(node) if isinstance(m, ReadProbe)]
     assert asked == [3, 4, 5]
@@ -346,7 +346,7 @@ def leased(**settings: object):
     for _ in range(node.raft.config.election_ticks):
         node.tick()
     drain(node)
-    say(node, RequestVoteReply(1, 2, 1, True), AppendEntriesReply(1, 2, 1, 1))
+    deliver(node, RequestVoteReply(1, 2, 1, True), AppendEntriesReply(1, 2, 1, 1))
     assert node.raft.commit == 1
     return node
 
@@ -355,7 +355,7 @@ def test_a_lease_without_drift_lasts_two_ticks_less_than_an_election_timeout():
     node = leased(election_ticks=200, drift_percent=0)
     node.tick()
     drain(node)
-    say(node, ReadProbeReply(1, 2, 1, 1), LeaderHeartbeatReply(1, 2, 1))
+    deliver(node, ReadProbeReply(1, 2, 1, 1), LeaderHeartbeatReply(1, 2, 1))
     for _ in range(198):
         assert node.has_lease
         node.tick()
@@ -368,7 +368,7 @@ def test_without_leases_a_fresh_round_gives_none():
     group = reader()
     group.tick(1, 1)
     group[1].read_index(1)
-    group.pump()
+    group.deliver_all()
     assert group[1].has_lease is False
     assert leased().has_lease is False
 
@@ -377,14 +377,14 @@ def test_a_leader_elected_again_begins_without_a_lease():
     node = leased()
     node.tick()
     drain(node)
-    say(node, ReadProbeReply(1, 2, 1, 1))
+    deliver(node, ReadProbeReply(1, 2, 1, 1))
     assert node.has_lease
-    say(node, AppendEntriesReply(2, 3, 1, 0, rejected=True))
+    deliver(node, AppendEntriesReply(2, 3, 1, 0, rejected=True))
     assert not node.has_lease
     for _ in range(20):
         node.tick()
     drain(node)
-    say(node, RequestVoteReply(node.raft.term, 2, 1, True))
+    deliver(node, RequestVoteReply(node.raft.term, 2, 1, True))
     assert node.raft.role is Role.LEADER
     assert node.has_lease is False
 
@@ -395,13 +395,13 @@ def test_a_response_to_the_last_round_before_a_change_gives_no_lease():
     drain(node)
     assert node.propose_conf_change(remove(3)) == 2
     drain(node)
-    say(node, AppendEntriesReply(1, 2, 1, 2))
+    deliver(node, AppendEntriesReply(1, 2, 1, 2))
     assert node.raft.membership.voters == (1, 2)
-    say(node, ReadProbeReply(1, 2, 1, 1))
+    deliver(node, ReadProbeReply(1, 2, 1, 1))
     assert not node.has_lease
     node.tick()
     drain(node)
-    say(node, ReadProbeReply(1, 2, 1, 2))
+    deliver(node, ReadProbeReply(1, 2, 1, 2))
     assert node.has_lease
 
 
@@ -412,7 +412,7 @@ def test_a_joint_configuration_is_left_once_though_it_is_checked_often():
     group = Group.of(1, dynamic=True)
     group.elect(1)
     group[1].propose_conf_change(add_voter(1))
-    group.pump()
+    group.deliver_all()
     assert [entry.kind for entry in group.applied[1]] == [EntryKind.NORMAL, EntryKind.CONFIG]
 
 

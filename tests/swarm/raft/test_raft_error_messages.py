@@ -26,7 +26,7 @@ from simswarm.swarm.raft.membership import (
     decode_change,
     remove,
 )
-from tests.swarm.raft.harness import Group, drain, log_of, member, say
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, member
 
 TRIO = Membership((1, 2, 3))
 
@@ -166,14 +166,14 @@ def test_a_departing_leader_gives_that_as_the_reason():
     group = led()
     group[1].propose_conf_change(remove(1))
     group.isolate(2)
-    group.pump()
+    group.deliver_all()
     group.isolate(3)
     assert group[1].raft.role is not Role.LEADER or not group[1].raft.is_voter
     group = led()
     group.cut = {(2, 1), (3, 1)}
     group[1].propose_conf_change(remove(1))
-    group.pump()
-    say(group[1], *[m for m in group.seen if m.target == 1 and getattr(m, "index", 0) == 2][:1])
+    group.deliver_all()
+    deliver(group[1], *[m for m in group.seen if m.target == 1 and getattr(m, "index", 0) == 2][:1])
     assert not group[1].raft.is_voter
     assert group[1].conf_change_refusal(remove(3)) == "raft: the leader has lost its vote"
 
@@ -206,7 +206,7 @@ def test_a_damaged_log_is_refused_with_the_location(entries, snapshot, why):
 
 def test_a_log_that_lost_its_end_is_refused_with_the_location():
     with pytest.raises(StorageCorrupt) as refused:
-        Log(log_of([1, 1]), committed=3)
+        Log(build_log([1, 1]), committed=3)
     assert refused.value.message == "the log ends at 2, but 3 was committed in it"
 
 

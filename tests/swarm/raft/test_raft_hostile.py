@@ -30,7 +30,7 @@ from simswarm.swarm.raft import (
 )
 from simswarm.swarm.raft.membership import add_learner
 from simswarm.swarm.raft.step import TERM_LIMIT
-from tests.swarm.raft.harness import Group, member, say, settle, terms_of
+from tests.swarm.raft.harness import Group, deliver, list_terms, member, settle
 
 numbers = st.one_of(st.integers(-2, 9), st.sampled_from([-(1 << 63), TERM_LIMIT, (1 << 64) - 1]))
 ids = st.integers(-1, 5)
@@ -65,7 +65,7 @@ def group_in(role, dynamic):
     group.propose(1, b"x")
     if dynamic:
         group[1].propose_conf_change(add_learner(3))
-        group.pump()
+        group.deliver_all()
         for id in (1, 2):
             group[id].compact(group[id].make_snapshot(b"s").index)
     if role is Role.FOLLOWER:
@@ -117,7 +117,7 @@ def test_no_message_makes_a_member_raise_or_break_an_invariant(role, prepared, s
 )
 def test_foreign_messages_are_counted_and_dropped(message):
     node = member(terms=(1,))
-    assert say(node, message) == []
+    assert deliver(node, message) == []
     assert (node.raft.ignored, node.raft.term) == (1, 1)
 
 
@@ -133,23 +133,23 @@ def test_foreign_messages_are_counted_and_dropped(message):
 )
 def test_entries_that_do_not_follow_on_each_other_are_dropped(entries):
     node = member(terms=(1,))
-    assert say(node, AppendEntries(3, 2, 1, 1, 1, 0, entries)) == []
-    assert (node.raft.ignored, terms_of(node)) == (1, [1])
+    assert deliver(node, AppendEntries(3, 2, 1, 1, 1, 0, entries)) == []
+    assert (node.raft.ignored, list_terms(node)) == (1, [1])
 
 
 def test_an_acknowledgement_of_what_the_leader_does_not_have_is_dropped():
     node = copy.deepcopy(PREPARED[Role.LEADER])
-    say(node, AppendEntriesReply(1, 2, 1, 99))
+    deliver(node, AppendEntriesReply(1, 2, 1, 99))
     assert (node.raft.ignored, node.raft.progress[2].match) == (1, 2)
 
 
 def test_a_leader_that_contradicts_a_committed_entry_stops_the_member():
     node = member(terms=(1, 1), commit=2)
-    assert say(node, AppendEntries(3, 2, 1, 2, 2, 2)) == []
+    assert deliver(node, AppendEntries(3, 2, 1, 2, 2, 2)) == []
     assert "committed here with term 1" in node.raft.fatal_error
 
 
 def test_a_leader_that_knows_of_entries_lost_here_stops_the_member():
     node = member(terms=(1,))
-    assert say(node, LeaderHeartbeat(1, 2, 1, 5)) == []
+    assert deliver(node, LeaderHeartbeat(1, 2, 1, 5)) == []
     assert "the log ends at 1" in node.raft.fatal_error

@@ -20,7 +20,7 @@ def with_learner() -> Group:
     group.applied[4] = []
     group.isolate(4)
     group[1].propose_conf_change(add_learner(4))
-    group.pump()
+    group.deliver_all()
     return group
 
 
@@ -77,7 +77,7 @@ def test_voters_including_promoted_learners_are_not_tracked():
     group.tick(1, 3)
     assert not caught_up(group, 2)
     group[1].propose_conf_change(add_voter(4))
-    group.pump()
+    group.deliver_all()
     group.tick(1, 3)
     assert not caught_up(group)
 
@@ -87,7 +87,7 @@ def test_a_new_leader_tracks_existing_learners():
     group.heal()
     group.tick(1, 3)
     group[1].transfer_leadership(2)
-    group.pump()
+    group.deliver_all()
     assert group[2].raft.role is Role.LEADER
     group.tick(2, 3)
     progress = group[2].raft.progress

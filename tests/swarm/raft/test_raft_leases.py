@@ -10,7 +10,7 @@ import pytest
 
 from simswarm.swarm.raft import RawNode, Role, reads
 from simswarm.swarm.raft.raft import Raft
-from tests.swarm.raft.observer import Violated
+from tests.swarm.raft.observer import InvariantViolation
 from tests.swarm.raft.timed_soup import run
 
 SHORT = 30_000
@@ -106,7 +106,7 @@ def test_a_wrong_lease_is_caught(mutant, ticks, monkeypatch):
     for seed in range(80):
         try:
             run(seed, SHORT, election_ticks=ticks)
-        except Violated as violation:
+        except InvariantViolation as violation:
             caught = str(violation)
             break
     assert caught.split()[0] in ("I15", "I17")

@@ -41,7 +41,7 @@ from simswarm.swarm.raft.membership import (
     remove,
 )
 from simswarm.swarm.raft.quorum import VoteResult, majority, tally
-from tests.swarm.raft.harness import FixedEntropy, Group, drain, member, say, settle
+from tests.swarm.raft.harness import FixedEntropy, Group, deliver, drain, member, settle
 
 
 def several(*changes: tuple[ChangeKind, int], transition: Transition = Transition.AUTO):
@@ -189,14 +189,14 @@ def join(group: Group, id: int) -> None:
 def make(group: Group, wanted: ConfChange, by: int = 1) -> None:
     assert group[by].conf_change_refusal(wanted) == ""
     assert group[by].propose_conf_change(wanted) is not None
-    group.pump()
+    group.deliver_all()
 
 
 def test_a_change_takes_effect_on_every_member_once_applied():
     group = led()
     index = group[1].propose_conf_change(remove(3))
     assert group[1].raft.membership == TRIO
-    group.pump()
+    group.deliver_all()
     assert [group[id].raft.membership for id in (1, 2, 3)] == [Membership((1, 2))] * 3
     assert [e.index for e in group.applied[2] if e.kind is EntryKind.CONFIG] == [index]
 
@@ -229,12 +229,12 @@ def test_a_new_leader_first_applies_inherited_entries():
     group = led()
     group.cut = {(2, 1), (3, 1)}
     group[1].propose_conf_change(remove(3))
-    group.pump()
+    group.deliver_all()
     group.cut = {(1, 2), (2, 1), (1, 3), (3, 1)}
     for _ in range(10):
         group[2].tick()
     group[2].campaign()
-    assert say(group[2], RequestVoteReply(2, 3, 2, True))
+    assert deliver(group[2], RequestVoteReply(2, 3, 2, True))
     node = group[2]
     assert node.raft.role is Role.LEADER
     assert node.propose_conf_change(add_voter(4)) is None
@@ -313,8 +313,8 @@ def test_a_new_member_does_not_campaign_before_it_has_a_vote():
     ],
 )
 def test_members_not_known_yet_are_heard(message):
-    assert len(say(member(dynamic=True), message)) == 1
-    assert say(member(), message) == []
+    assert len(deliver(member(dynamic=True), message)) == 1
+    assert deliver(member(), message) == []
 
 
 @pytest.mark.parametrize(
@@ -322,7 +322,7 @@ def test_members_not_known_yet_are_heard(message):
 )
 def test_responses_of_non_members_are_ignored(message):
     group = led()
-    say(group[1], message)
+    deliver(group[1], message)
     assert (group[1].raft.term, group[1].raft.ignored) == (1, 1)
 
 
@@ -359,7 +359,7 @@ def test_a_learner_neither_campaigns_nor_is_asked_for_votes():
 
 def test_a_learner_that_does_not_know_of_its_promotion_votes():
     node = newcomer(4)
-    assert say(node, RequestVote(2, 2, 4, 5, 1)) == [RequestVoteReply(2, 4, 2, True)]
+    assert deliver(node, RequestVote(2, 2, 4, 5, 1)) == [RequestVoteReply(2, 4, 2, True)]
 
 
 def test_votes_of_learners_count_for_nothing():
@@ -371,7 +371,7 @@ def test_votes_of_learners_count_for_nothing():
     for _ in range(30):
         group[2].tick()
     drain(group[2])
-    say(group[2], RequestVoteReply(group[2].raft.term, 3, 2, True))
+    deliver(group[2], RequestVoteReply(group[2].raft.term, 3, 2, True))
     assert group[2].raft.role is Role.CANDIDATE
 
 
@@ -551,7 +551,7 @@ def test_in_a_group_of_two_the_removed_voter_helps_the_one_that_is_unaware(pre_v
         for id in (1, 2)
     ]
     group = Group(nodes)
-    group.pump()
+    group.deliver_all()
     assert (group[1].raft.is_voter, group[2].raft.membership) == (False, Membership((1, 2)))
     group.tick_all(40)
     assert group.leaders() == [2]
@@ -567,7 +567,7 @@ def test_a_removed_voter_campaigns_again_at_each_request():
         applied=1,
     )
     for _ in range(3):
-        assert PreVote(2, 1, 2, 2, 1) in say(node, PreVote(2, 2, 1, 1, 1))
+        assert PreVote(2, 1, 2, 2, 1) in deliver(node, PreVote(2, 2, 1, 1, 1))
         assert node.raft.role is Role.PRECANDIDATE
 
 

@@ -28,8 +28,8 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.step import RULES
-from tests.swarm.raft.observer import Violated
-from tests.swarm.raft.soup import stir
+from tests.swarm.raft.observer import InvariantViolation
+from tests.swarm.raft.soup import run_random_events
 
 SEEDS = 80
 
@@ -214,8 +214,8 @@ UNSAFE = [
 def first_violation() -> str:
     for seed in range(SEEDS):
         try:
-            stir(seed)
-        except Violated as violation:
+            run_random_events(seed)
+        except InvariantViolation as violation:
             return str(violation)
     return f"none in {SEEDS} soups"
 
@@ -228,7 +228,7 @@ def test_the_observer_catches_the_mutant(mutant, name, monkeypatch):
     assert violation.split()[0] == name
 
 
-# ── rules without which the group gets stuck: calm shows it ──────────────────────────────────
+# ── rules without which the group gets stuck: the fault-free phase shows it ──────────────────
 
 
 def old_leader_is_not_told_of_the_larger_term(patch):
@@ -276,11 +276,11 @@ STUCK = [
 
 def first_disagreement() -> str:
     for seed in range(SEEDS):
-        soup = stir(seed)
+        soup = run_random_events(seed)
         try:
-            soup.calm(rounds=120)
+            soup.run_without_faults(rounds=120)
             soup.check_agreement()
-        except Violated as violation:
+        except InvariantViolation as violation:
             return str(violation)
     return f"none in {SEEDS} soups"
 

@@ -22,7 +22,7 @@ from simswarm.swarm.raft import (
     Role,
     SoftState,
 )
-from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, member, settle
 
 # ── batches ──────────────────────────────────────────────────────────────────────────────────
 
@@ -176,9 +176,9 @@ def test_only_messages_that_promise_durability_wait_for_the_disk():
 def test_a_repeated_append_is_acknowledged_behind_the_write_still_in_flight():
     """The second batch writes nothing, but its message depends on the first one's write."""
     node = member()
-    append = AppendEntries(1, 2, 1, 0, 0, 0, log_of((1,)))
+    append = AppendEntries(1, 2, 1, 0, 0, 0, build_log((1,)))
     node.step(append)
-    assert node.ready().entries == log_of((1,))
+    assert node.ready().entries == build_log((1,))
     node.step(append)
     batch = node.ready()
     assert (batch.hard_state, batch.entries) == (None, ())
@@ -220,7 +220,7 @@ def test_a_restarted_member_applies_only_entries_missing_from_its_state():
         RaftConfig(1, (1, 2, 3)),
         Entropy(1),
         hard_state=HardState(1, 0, 3),
-        entries=log_of((1, 1, 1)),
+        entries=build_log((1, 1, 1)),
         applied=2,
     )
     assert [entry.index for entry in node.ready().committed] == [3]
@@ -314,4 +314,4 @@ def test_the_same_entropy_gives_the_same_timeouts():
 
 def test_a_stale_response_causes_no_messages():
     node = member(term=4)
-    assert say(node, LeaderHeartbeatReply(3, 2, 1)) == []
+    assert deliver(node, LeaderHeartbeatReply(3, 2, 1)) == []

@@ -20,7 +20,7 @@ from simswarm.swarm.raft import (
 )
 from simswarm.swarm.raft.membership import add_voter, remove
 from simswarm.swarm.raft.progress import Progress
-from tests.swarm.raft.harness import FixedEntropy, Group, drain, member, say, settle
+from tests.swarm.raft.harness import FixedEntropy, Group, deliver, drain, member, settle
 
 PROBE, REPLICATE, SNAPSHOT = ProgressState.PROBE, ProgressState.REPLICATE, ProgressState.SNAPSHOT
 
@@ -51,7 +51,7 @@ def to(messages: list, target: int, kind: type = AppendEntries) -> list:
 def test_a_large_log_leaves_in_several_messages_of_one_batch():
     node = alone(max_message_bytes=1)
     drain(node)
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     for data in (b"a", b"b", b"c"):
         node.propose(data)
     (batch,) = settle(node)
@@ -64,18 +64,18 @@ def test_a_large_log_leaves_in_several_messages_of_one_batch():
 
 def test_the_window_moves_on_with_each_acknowledgement_not_with_the_next_tick():
     node = alone(max_inflight=1)
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.propose(b"a")
     drain(node)
     node.propose(b"b")
     assert to(drain(node), 2) == []
-    (append,) = to(say(node, have(node, 2, 2)), 2)
+    (append,) = to(deliver(node, have(node, 2, 2)), 2)
     assert [entry.index for entry in append.entries] == [3]
 
 
 def test_an_acknowledgement_that_decides_nothing_leaves_nothing_to_do():
     node = alone(5)
-    say(node, *[have(node, peer, 1) for peer in (2, 3, 4, 5)])
+    deliver(node, *[have(node, peer, 1) for peer in (2, 3, 4, 5)])
     node.propose(b"a")
     drain(node)
     node.step(have(node, 2, 2))
@@ -85,7 +85,7 @@ def test_an_acknowledgement_that_decides_nothing_leaves_nothing_to_do():
 
 def test_a_commit_by_the_leaders_disk_is_announced_at_once():
     node = alone(5)
-    say(node, *[have(node, peer, 1) for peer in (2, 3, 4, 5)])
+    deliver(node, *[have(node, peer, 1) for peer in (2, 3, 4, 5)])
     node.propose(b"a")
     batch = node.ready()
     for peer in (2, 3):
@@ -99,33 +99,33 @@ def test_a_commit_by_the_leaders_disk_is_announced_at_once():
 
 def test_a_probe_that_finds_a_complete_log_leads_back_to_replication():
     node = alone()
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.report_unreachable(2)
     progress = node.raft.progress[2]
     assert (progress.state, progress.paused) == (PROBE, False)
-    (probe,) = to(say(node, LeaderHeartbeatReply(1, 2, 1)), 2)
+    (probe,) = to(deliver(node, LeaderHeartbeatReply(1, 2, 1)), 2)
     assert (probe.previous_index, probe.entries) == (1, ())
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     assert progress.state is REPLICATE
 
 
 def test_an_old_acknowledgement_does_not_end_a_probe():
     node = alone()
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.propose(b"a")
     drain(node)
-    say(node, have(node, 2, 2))
+    deliver(node, have(node, 2, 2))
     node.report_unreachable(2)
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     assert node.raft.progress[2].state is PROBE
 
 
 def test_an_old_acknowledgement_while_replicating_leaves_nothing_to_do():
     node = alone()
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.propose(b"a")
     drain(node)
-    say(node, have(node, 2, 2), have(node, 3, 2))
+    deliver(node, have(node, 2, 2), have(node, 3, 2))
     node.step(have(node, 2, 2))
     assert node.has_ready() is False
     node.step(have(node, 2, 1))
@@ -144,10 +144,10 @@ def test_a_response_unpauses_replication():
     node = alone()
     progress = node.raft.progress[2]
     assert progress.paused is True
-    say(node, LeaderHeartbeatReply(1, 2, 1))
+    deliver(node, LeaderHeartbeatReply(1, 2, 1))
     node.step(AppendEntriesReply(1, 2, 1, 0, rejected=True))
     assert progress.paused is True, "the probe is out again"
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     assert progress.paused is False
     node.step(LeaderHeartbeatReply(1, 2, 1))
     assert progress.paused is False
@@ -203,12 +203,12 @@ def test_a_change_of_progress_state_unpauses_replication():
 def compacted(**settings: object) -> RawNode:
     """Leader 1 with a snapshot up to 2 on its way to follower 3."""
     node = alone(**settings)
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     node.propose(b"a")
     drain(node)
-    say(node, have(node, 2, 2))
+    deliver(node, have(node, 2, 2))
     node.compact(node.make_snapshot(b"state").index)
-    assert to(say(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
+    assert to(deliver(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
     return node
 
 
@@ -216,7 +216,7 @@ def test_appends_continue_as_soon_as_the_snapshot_is_acknowledged():
     node = compacted()
     node.propose(b"b")
     assert to(drain(node), 3) == []
-    (append,) = to(say(node, have(node, 3, 2)), 3)
+    (append,) = to(deliver(node, have(node, 3, 2)), 3)
     assert [entry.index for entry in append.entries] == [3]
 
 
@@ -234,7 +234,7 @@ def test_after_a_report_nothing_is_sent_before_the_next_sign_of_life(arrived):
     assert node.raft.progress[3].paused is True
     node.propose(b"b")
     assert [m for m in drain(node) if m.target == 3] == []
-    sent = say(node, LeaderHeartbeatReply(1, 3, 1))
+    sent = deliver(node, LeaderHeartbeatReply(1, 3, 1))
     assert bool(to(sent, 3, InstallSnapshot)) is not arrived
     assert bool(to(sent, 3)) is arrived
 
@@ -245,7 +245,7 @@ def test_a_snapshot_is_sent_again_after_its_timeout(ticks):
     for _ in range(ticks):
         node.tick()
     drain(node)
-    sent = say(node, LeaderHeartbeatReply(1, 3, 1))
+    sent = deliver(node, LeaderHeartbeatReply(1, 3, 1))
     assert bool(to(sent, 3, InstallSnapshot)) is (ticks == 6)
 
 
@@ -254,11 +254,11 @@ def test_the_time_of_a_snapshot_counts_from_when_it_was_sent():
     for _ in range(10):
         node.tick()
     drain(node)
-    assert to(say(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
+    assert to(deliver(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
     for _ in range(5):
         node.tick()
     drain(node)
-    assert not to(say(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
+    assert not to(deliver(node, LeaderHeartbeatReply(1, 3, 1)), 3, InstallSnapshot)
 
 
 # ── handing over ─────────────────────────────────────────────────────────────────────────────
@@ -266,7 +266,7 @@ def test_the_time_of_a_snapshot_counts_from_when_it_was_sent():
 
 def test_a_transfer_target_is_brought_up_to_date_at_once():
     node = alone()
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.propose(b"a")
     drain(node)
     node.report_unreachable(3)
@@ -278,11 +278,11 @@ def test_a_transfer_target_is_brought_up_to_date_at_once():
 
 def test_an_abandoned_transfer_ends():
     node = alone()
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     node.transfer_leadership(3)
     for _ in range(9):
         node.tick()
-        say(node, LeaderHeartbeatReply(1, 2, 1))
+        deliver(node, LeaderHeartbeatReply(1, 2, 1))
     assert (node.raft.transferee, node.propose(b"x")) == (3, None)
     node.tick()
     assert node.raft.transferee == 0
@@ -301,7 +301,7 @@ def test_a_transfer_ends_when_its_target_is_removed_and_only_then(removed, targe
     node.propose_conf_change(remove(removed))
     drain(node)
     node.transfer_leadership(2)
-    say(node, have(node, 3, 2))
+    deliver(node, have(node, 3, 2))
     assert removed not in node.raft.membership.voters
     assert node.raft.transferee == target
 
@@ -316,7 +316,7 @@ def test_a_new_member_gets_a_full_timeout_before_it_counts_as_inactive():
     group.isolate(4)
     group.tick(1, 9)
     group[1].propose_conf_change(add_voter(4))
-    group.pump()
+    group.deliver_all()
     assert group[1].raft.progress[4].last_contact == 9
     group.isolate(2)
     group.tick(1, 1)
@@ -328,14 +328,14 @@ def test_a_member_outside_the_group_gets_the_reason():
     node = group[1]
     node.propose_conf_change(remove(3))
     drain(node)
-    last = to(say(node, have(node, 3, 2), have(node, 2, 2)), 3)
+    last = to(deliver(node, have(node, 3, 2), have(node, 2, 2)), 3)
     assert [m.commit for m in last] == [2]
 
 
 def test_a_leader_that_left_knows_no_leader():
     group = dynamic_leader()
     group[1].propose_conf_change(remove(1))
-    group.pump()
+    group.deliver_all()
     assert (group[1].raft.role, group[1].raft.leader) == (Role.FOLLOWER, 0)
     assert group[2].raft.commit == group[1].raft.commit == 3, "it said so before it went"
 
@@ -348,7 +348,7 @@ def test_membership_changes_count_toward_the_uncommitted_limit():
     node.propose_conf_change(remove(3))
     size = len(node.raft.log.entries(3, 3)[0].data)
     assert node.raft.unapplied_bytes == 5 + size
-    group.pump()
+    group.deliver_all()
     assert node.raft.unapplied_bytes == 0
 
 
@@ -391,7 +391,7 @@ def test_an_old_write_does_not_prove_the_vote_of_a_leader_by_itself():
 
 def test_an_isolated_leader_steps_down_exactly_at_its_timeout():
     node = alone()
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     for _ in range(19):
         node.tick()
     assert node.raft.role is Role.LEADER
@@ -401,24 +401,24 @@ def test_an_isolated_leader_steps_down_exactly_at_its_timeout():
 
 def test_timeout_now_is_sent_once_per_response():
     node = alone()
-    say(node, have(node, 2, 1))
+    deliver(node, have(node, 2, 1))
     node.transfer_leadership(2)
     assert len(to(drain(node), 2, TimeoutNow)) == 1
-    again = say(node, LeaderHeartbeatReply(1, 2, 1))
+    again = deliver(node, LeaderHeartbeatReply(1, 2, 1))
     assert len(to(again, 2, TimeoutNow)) == 1
     assert to(again, 3, LeaderHeartbeat) == []
 
 
 def test_the_last_entry_is_sent_at_once_even_without_other_updates():
     node = alone(max_message_bytes=1)
-    say(node, have(node, 2, 1), have(node, 3, 1))
+    deliver(node, have(node, 2, 1), have(node, 3, 1))
     node.report_unreachable(3)
     node.propose(b"c")
     node.propose(b"d")
     drain(node)
-    say(node, have(node, 2, 3))
+    deliver(node, have(node, 2, 3))
     assert node.raft.commit == 3
-    (again,) = to(say(node, LeaderHeartbeatReply(1, 3, 1)), 3)
+    (again,) = to(deliver(node, LeaderHeartbeatReply(1, 3, 1)), 3)
     assert ([entry.index for entry in again.entries], again.commit) == ([2], 3)
-    (last,) = to(say(node, have(node, 3, 2)), 3)
+    (last,) = to(deliver(node, have(node, 3, 2)), 3)
     assert [entry.index for entry in last.entries] == [3]

@@ -48,6 +48,6 @@ def test_followers_learn_of_a_commit_that_is_returned_in_batches():
     group.elect(1)
     for text in (b"one", b"two", b"three"):
         group[1].propose(text)
-    group.pump()
+    group.deliver_all()
     for id in group.nodes:
         assert [entry.data for entry in group.applied[id]] == [b"", b"one", b"two", b"three"]

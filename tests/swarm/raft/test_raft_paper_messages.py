@@ -13,7 +13,7 @@ from simswarm.swarm.raft import (
     RequestVoteReply,
     Role,
 )
-from tests.swarm.raft.harness import Group, drain, member, say, terms_of
+from tests.swarm.raft.harness import Group, deliver, drain, list_terms, member
 
 
 def entries(first, *terms):
@@ -26,9 +26,9 @@ def entries(first, *terms):
 def test_an_append_of_an_earlier_term_is_refused_with_the_own_term():
     """1. Reply false if term < currentTerm."""
     node = member(terms=(1,), term=5)
-    answer = say(node, AppendEntries(4, 2, 1, 1, 1, 1, entries(2, 4)))
+    answer = deliver(node, AppendEntries(4, 2, 1, 1, 1, 1, entries(2, 4)))
     assert answer == [AppendEntriesReply(5, 1, 2, 0, rejected=True)]
-    assert (terms_of(node), node.raft.commit, node.raft.leader) == ([1], 0, 0)
+    assert (list_terms(node), node.raft.commit, node.raft.leader) == ([1], 0, 0)
 
 
 @pytest.mark.parametrize(("previous_index", "previous_term"), [(3, 3), (2, 2), (9, 3)])
@@ -38,14 +38,14 @@ def test_an_append_after_an_entry_that_is_not_here_is_refused(previous_index, pr
     message = AppendEntries(
         3, 2, 1, previous_index, previous_term, 0, entries(previous_index + 1, 3)
     )
-    (answer,) = say(node, message)
+    (answer,) = deliver(node, message)
     assert (answer.rejected, answer.index) == (True, previous_index)
-    assert terms_of(node) == [1, 1]
+    assert list_terms(node) == [1, 1]
 
 
 def test_an_append_at_the_start_always_matches():
     node = member(terms=(1, 1))
-    (answer,) = say(node, AppendEntries(1, 2, 1, 0, 0, 0))
+    (answer,) = deliver(node, AppendEntries(1, 2, 1, 0, 0, 0))
     assert (answer.rejected, answer.index) == (False, 0)
 
 
@@ -64,20 +64,22 @@ def test_a_conflicting_entry_and_all_after_it_are_replaced(own, previous, sent, 
     4. Append any new entries not already in the log."""
     node = member(terms=own)
     term = own[previous - 1] if previous else 0
-    (answer,) = say(node, AppendEntries(2, 2, 1, previous, term, 0, entries(previous + 1, *sent)))
+    (answer,) = deliver(
+        node, AppendEntries(2, 2, 1, previous, term, 0, entries(previous + 1, *sent))
+    )
     assert (answer.rejected, answer.index) == (False, previous + len(sent))
-    assert terms_of(node) == result
+    assert list_terms(node) == result
 
 
 @pytest.mark.parametrize(("previous", "sent"), [(0, ()), (0, (1,)), (1, (1, 1)), (2, ())])
 def test_an_old_append_that_matches_removes_nothing(previous, sent):
     """Delivered late or twice, an append must not shorten the log."""
     node = member(terms=(1, 1, 1, 1))
-    (answer,) = say(
+    (answer,) = deliver(
         node,
         AppendEntries(1, 2, 1, previous, 1 if previous else 0, 0, entries(previous + 1, *sent)),
     )
-    assert terms_of(node) == [1, 1, 1, 1]
+    assert list_terms(node) == [1, 1, 1, 1]
     assert answer.index == previous + len(sent), "only what this message proved"
 
 
@@ -90,20 +92,20 @@ def test_the_commit_index_rises_no_further_than_the_last_new_entry(
 ):
     """5. If leaderCommit > commitIndex: commitIndex = min(leaderCommit, index of last new)."""
     node = member(terms=(1, 1, 1))
-    say(node, AppendEntries(1, 2, 1, previous, 1, leader_commit, entries(previous + 1, *sent)))
+    deliver(node, AppendEntries(1, 2, 1, previous, 1, leader_commit, entries(previous + 1, *sent)))
     assert node.raft.commit == commit
 
 
 def test_an_append_from_before_the_commit_index_is_answered_with_it():
     node = member(terms=(1, 1, 1), commit=3)
-    assert say(node, AppendEntries(1, 2, 1, 1, 1, 1, entries(2, 1))) == [
+    assert deliver(node, AppendEntries(1, 2, 1, 1, 1, 1, entries(2, 1))) == [
         AppendEntriesReply(1, 1, 2, 3)
     ]
 
 
 def test_the_commit_index_never_falls():
     node = member(terms=(1, 1, 1), commit=3)
-    say(node, AppendEntries(1, 2, 1, 3, 1, 1), LeaderHeartbeat(1, 2, 1, 2))
+    deliver(node, AppendEntries(1, 2, 1, 3, 1, 1), LeaderHeartbeat(1, 2, 1, 2))
     assert node.raft.commit == 3
 
 
@@ -120,7 +122,7 @@ def test_the_commit_index_never_falls():
 def test_a_refusal_hints_at_the_last_index_that_may_match(own, previous_index, previous_term, hint):
     """5.3: the follower may include the term of the conflict, to skip a term at a time."""
     node = member(terms=own, term=9)
-    (answer,) = say(node, AppendEntries(9, 2, 1, previous_index, previous_term, 0))
+    (answer,) = deliver(node, AppendEntries(9, 2, 1, previous_index, previous_term, 0))
     assert (answer.hint_index, answer.hint_term) == hint
 
 
@@ -145,7 +147,7 @@ def test_every_follower_of_figure_7_is_brought_to_the_leaders_log(leader, follow
         ]
     )
     group.elect(1)
-    assert terms_of(group[2]) == [*leader, 8]
+    assert list_terms(group[2]) == [*leader, 8]
     assert group[2].raft.log.entries() == group[1].raft.log.entries()
 
 
@@ -156,7 +158,7 @@ def test_repair_takes_about_one_refusal_per_term_not_per_entry():
     group.elect(1)
     refusals = [m for m in group.seen if isinstance(m, AppendEntriesReply) and m.rejected]
     assert len(refusals) <= 3
-    assert terms_of(group[2]) == [*leader, 6]
+    assert list_terms(group[2]) == [*leader, 6]
 
 
 # ── RequestVote ──────────────────────────────────────────────────────────────────────────────
@@ -165,7 +167,7 @@ def test_repair_takes_about_one_refusal_per_term_not_per_entry():
 def test_a_vote_request_of_an_earlier_term_gets_no_vote():
     """1. Reply false if term < currentTerm. Here it isn't answered: the next term will do."""
     node = member(term=5)
-    assert say(node, RequestVote(4, 2, 1, 9, 4)) == []
+    assert deliver(node, RequestVote(4, 2, 1, 9, 4)) == []
     assert node.raft.vote == 0
 
 
@@ -176,7 +178,7 @@ def test_one_vote_a_term_and_the_same_response_to_the_same_candidate(vote, candi
     """2. If votedFor is null or candidateId …"""
     node = member(term=3, vote=vote)
     for _ in range(2):
-        assert say(node, RequestVote(3, candidate, 1, 0, 0)) == [
+        assert deliver(node, RequestVote(3, candidate, 1, 0, 0)) == [
             RequestVoteReply(3, 1, candidate, granted)
         ]
 
@@ -199,14 +201,14 @@ def test_one_vote_a_term_and_the_same_response_to_the_same_candidate(vote, candi
 def test_a_candidate_with_a_stale_log_is_refused(own, last_index, last_term, granted):
     """… and candidate's log is at least as up-to-date as receiver's log, grant vote (5.4.1)."""
     node = member(terms=own, term=2)
-    (answer,) = say(node, RequestVote(3, 2, 1, last_index, last_term))
+    (answer,) = deliver(node, RequestVote(3, 2, 1, last_index, last_term))
     assert answer.granted == granted
 
 
 def test_no_vote_in_a_term_whose_leader_is_known():
     node = member()
-    say(node, LeaderHeartbeat(3, 2, 1, 0))
-    (answer,) = say(node, RequestVote(3, 3, 1, 9, 3))
+    deliver(node, LeaderHeartbeat(3, 2, 1, 0))
+    (answer,) = deliver(node, RequestVote(3, 3, 1, 9, 3))
     assert not answer.granted
 
 
@@ -217,7 +219,7 @@ def test_a_split_vote_is_settled_by_the_next_timeout():
         group[id].campaign()
     group[3].step(RequestVote(1, 1, 3, 0, 0))
     group[4].step(RequestVote(1, 2, 4, 0, 0))
-    group.pump()
+    group.deliver_all()
     assert group.leaders() == []
     group.tick_all(10)
     assert group.leaders() == [1]

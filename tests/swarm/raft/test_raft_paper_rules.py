@@ -18,7 +18,7 @@ from simswarm.swarm.raft import (
     RequestVoteReply,
     Role,
 )
-from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle, terms_of
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, list_terms, member, settle
 
 
 def leader_of(terms=(), members=(1, 2, 3), **settings):
@@ -33,7 +33,7 @@ def leader_of(terms=(), members=(1, 2, 3), **settings):
 
 
 def acknowledge(node, follower, index):
-    return say(node, AppendEntriesReply(node.raft.term, follower, node.raft.id, index))
+    return deliver(node, AppendEntriesReply(node.raft.term, follower, node.raft.id, index))
 
 
 # ── persistent state ─────────────────────────────────────────────────────────────────────────
@@ -42,8 +42,8 @@ def acknowledge(node, follower, index):
 def test_term_vote_and_log_survive_a_restart():
     """Persistent state: currentTerm, votedFor, log[]."""
     node = member(terms=(1, 1, 3), term=5, vote=2)
-    assert (node.raft.term, node.raft.vote, terms_of(node)) == (5, 2, [1, 1, 3])
-    assert say(node, RequestVote(5, 3, 1, 9, 5)) == [RequestVoteReply(5, 1, 3, False)]
+    assert (node.raft.term, node.raft.vote, list_terms(node)) == (5, 2, [1, 1, 3])
+    assert deliver(node, RequestVote(5, 3, 1, 9, 5)) == [RequestVoteReply(5, 1, 3, False)]
 
 
 def test_a_new_term_or_vote_is_given_to_the_disk_with_the_response():
@@ -57,9 +57,9 @@ def test_a_new_term_or_vote_is_given_to_the_disk_with_the_response():
 
 def test_entries_are_given_to_the_disk_with_the_acknowledgement():
     node = member()
-    node.step(AppendEntries(1, 2, 1, 0, 0, 0, log_of((1, 1))))
+    node.step(AppendEntries(1, 2, 1, 0, 0, 0, build_log((1, 1))))
     (batch,) = settle(node)
-    assert batch.entries == log_of((1, 1))
+    assert batch.entries == build_log((1, 1))
     assert [(out.message.index, out.durable_first) for out in batch.messages] == [(2, True)]
 
 
@@ -69,7 +69,7 @@ def test_nothing_is_written_when_only_the_commit_index_rises():
     node.step(LeaderHeartbeat(1, 2, 1, 2))
     (batch,) = settle(node)
     assert batch.hard_state is None
-    assert batch.committed == log_of((1, 1))
+    assert batch.committed == build_log((1, 1))
 
 
 # ── all servers ──────────────────────────────────────────────────────────────────────────────
@@ -227,7 +227,7 @@ def test_a_candidate_follows_the_winner_of_its_term(kind):
     node.campaign()
     drain(node)
     message = AppendEntries(1, 3, 1, 0, 0, 0) if kind == "append" else LeaderHeartbeat(1, 3, 1, 0)
-    answers = say(node, message)
+    answers = deliver(node, message)
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 3)
     assert len(answers) == 1
 
@@ -300,7 +300,9 @@ def test_a_follower_whose_log_differs_is_probed_at_an_earlier_index():
     """If AppendEntries fails because of log inconsistency: decrement nextIndex and retry."""
     node = leader_of(terms=(1, 1, 1, 2))
     drain(node)
-    (retry,) = say(node, AppendEntriesReply(3, 2, 1, 4, rejected=True, hint_index=2, hint_term=1))
+    (retry,) = deliver(
+        node, AppendEntriesReply(3, 2, 1, 4, rejected=True, hint_index=2, hint_term=1)
+    )
     assert (retry.previous_index, [e.index for e in retry.entries]) == (2, [3, 4, 5])
 
 
@@ -362,5 +364,5 @@ def test_no_leader_changes_its_own_log():
     """Leader Append-Only: a leader never overwrites or deletes entries in its log."""
     node = leader_of(terms=(1, 1))
     before = node.raft.log.entries()
-    say(node, AppendEntries(2, 2, 1, 0, 0, 0, (Entry(2, 1, b"other"),)))
+    deliver(node, AppendEntries(2, 2, 1, 0, 0, 0, (Entry(2, 1, b"other"),)))
     assert node.raft.log.entries() == before

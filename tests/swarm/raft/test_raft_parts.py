@@ -12,7 +12,7 @@ from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.raft import Entry, Log, ProgressState
 from simswarm.swarm.raft.progress import Progress
 from simswarm.swarm.raft.quorum import VoteResult, committed_index, majority, vote_result
-from tests.swarm.raft.harness import log_of
+from tests.swarm.raft.harness import build_log
 
 # ── quorum ───────────────────────────────────────────────────────────────────────────────────
 
@@ -143,9 +143,9 @@ def test_merging_equals_the_naive_rule_of_figure_2(own_terms, sent_terms, cut):
     previous = min(cut, len(own_terms), len(sent_terms))
     while own_terms[:previous] != sent_terms[:previous]:
         previous -= 1
-    sent = log_of(sent_terms)[previous:]
-    log = Log(log_of(own_terms))
-    naive = list(log_of(own_terms))
+    sent = build_log(sent_terms)[previous:]
+    log = Log(build_log(own_terms))
+    naive = list(build_log(own_terms))
     for entry in sent:
         if entry.index <= len(naive) and naive[entry.index - 1].term != entry.term:
             del naive[entry.index - 1 :]
@@ -156,7 +156,7 @@ def test_merging_equals_the_naive_rule_of_figure_2(own_terms, sent_terms, cut):
     log.check_invariants()
     # what the disk is given next makes its image equal to the log
     taken = log.take_unwritten()
-    image = list(log_of(own_terms))
+    image = list(build_log(own_terms))
     if taken:
         image[taken[0].index - 1 :] = taken
     assert image[: len(naive)] == naive
@@ -165,13 +165,13 @@ def test_merging_equals_the_naive_rule_of_figure_2(own_terms, sent_terms, cut):
 @given(rising_terms, st.integers(-3, 15), st.integers(0, 6))
 def test_the_hint_is_the_largest_index_up_to_a_term(terms, index, term):
     fitting = [at for at, own in enumerate(terms, 1) if at <= index and own <= term]
-    assert Log(log_of(terms)).find_last_index_up_to_term(index, term) == max(fitting, default=0)
+    assert Log(build_log(terms)).find_last_index_up_to_term(index, term) == max(fitting, default=0)
 
 
 @given(rising_terms, st.integers(0, 13), st.integers(0, 6))
 def test_up_to_date_is_the_order_of_last_term_then_length(terms, index, term):
     own = (terms[-1] if terms else 0, len(terms))
-    assert Log(log_of(terms)).is_up_to_date(index, term) == ((term, index) >= own)
+    assert Log(build_log(terms)).is_up_to_date(index, term) == ((term, index) >= own)
 
 
 @pytest.mark.parametrize(
@@ -184,7 +184,7 @@ def test_a_batch_fits_its_limit_but_is_never_empty(sizes, limit, taken):
 
 
 def test_terms_are_known_from_zero_to_the_end():
-    log = Log(log_of((1, 2)))
+    log = Log(build_log((1, 2)))
     assert [log.term_at(index) for index in (-1, 0, 1, 2, 3)] == [None, 0, 1, 2, None]
 
 
@@ -198,11 +198,11 @@ def test_inconsistent_entries_are_refused(entries):
 
 def test_applied_beyond_the_end_is_refused():
     with pytest.raises(StorageCorrupt):
-        Log(log_of((1,)), applied=2)
+        Log(build_log((1,)), applied=2)
 
 
 def test_committed_entries_are_never_removed():
-    log = Log(log_of((1, 1)), committed=2)
+    log = Log(build_log((1, 1)), committed=2)
     with pytest.raises(AssertionError):
         log.merge([Entry(2, 2, b"other")])
 
@@ -210,7 +210,7 @@ def test_committed_entries_are_never_removed():
 def test_a_late_write_says_nothing_about_the_entries_that_replaced_it():
     """Entry 2 is written in term 1, replaced in term 2, and restored in term 3 (the same entry,
     twice under way): the first write's end must not count as the third's."""
-    log = Log(log_of((1,)))
+    log = Log(build_log((1,)))
     first = Entry(1, 2, b"first")
     log.merge([first])
     assert log.take_unwritten() == (first,)
@@ -228,7 +228,7 @@ def test_a_late_write_says_nothing_about_the_entries_that_replaced_it():
 
 def test_an_acknowledgement_covers_the_writes_before_it():
     log = Log()
-    for entry in log_of((1, 1, 1)):
+    for entry in build_log((1, 1, 1)):
         log.append(entry)
         log.take_unwritten()
     log.on_persisted(1, 2)

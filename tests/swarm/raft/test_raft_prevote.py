@@ -14,7 +14,7 @@ from simswarm.swarm.raft import (
     RequestVoteReply,
     Role,
 )
-from tests.swarm.raft.harness import Group, drain, member, say
+from tests.swarm.raft.harness import Group, deliver, drain, member
 
 
 def asking(**how):
@@ -46,7 +46,7 @@ def test_a_pre_vote_request_promises_nothing_and_waits_for_no_disk():
 
 def test_campaigning_forgets_the_leader():
     node = member(pre_vote=True)
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(10):
         node.tick()
     assert (node.raft.role, node.raft.leader, node.raft.term) == (Role.PRECANDIDATE, 0, 1)
@@ -55,49 +55,51 @@ def test_campaigning_forgets_the_leader():
 def test_a_majority_of_grants_leads_to_a_candidacy_in_the_next_term():
     node = asking()
     drain(node)
-    requests = say(node, PreVoteReply(5, 2, 1, True))
+    requests = deliver(node, PreVoteReply(5, 2, 1, True))
     assert requests == [RequestVote(5, 1, 2, 2, 4), RequestVote(5, 1, 3, 2, 4)]
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.CANDIDATE, 5, 1)
 
 
 def test_a_majority_of_refusals_ends_the_pre_vote():
     node = asking()
-    say(node, PreVoteReply(4, 2, 1, False), PreVoteReply(4, 3, 1, False))
+    deliver(node, PreVoteReply(4, 2, 1, False), PreVoteReply(4, 3, 1, False))
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.FOLLOWER, 4, 2)
 
 
 def test_a_refusal_with_a_larger_term_makes_the_pre_candidate_follow():
     node = asking()
-    say(node, PreVoteReply(9, 2, 1, False))
+    deliver(node, PreVoteReply(9, 2, 1, False))
     assert (node.raft.role, node.raft.term, node.raft.vote) == (Role.FOLLOWER, 9, 0)
 
 
 def test_a_grant_for_another_term_counts_for_nothing():
     node = asking()
-    say(node, PreVoteReply(7, 2, 1, True), PreVoteReply(6, 3, 1, True), PreVoteReply(4, 3, 1, True))
+    deliver(
+        node, PreVoteReply(7, 2, 1, True), PreVoteReply(6, 3, 1, True), PreVoteReply(4, 3, 1, True)
+    )
     assert (node.raft.role, node.raft.term) == (Role.PRECANDIDATE, 4)
 
 
 def test_a_doubled_grant_counts_once():
     node = member(members=(1, 2, 3, 4, 5), pre_vote=True)
     node.campaign()
-    say(node, PreVoteReply(1, 2, 1, True), PreVoteReply(1, 2, 1, True))
+    deliver(node, PreVoteReply(1, 2, 1, True), PreVoteReply(1, 2, 1, True))
     assert node.raft.role is Role.PRECANDIDATE
 
 
 def test_votes_and_pre_votes_are_not_counted_for_each_other():
     node = asking()
-    say(node, RequestVoteReply(4, 2, 1, True))
+    deliver(node, RequestVoteReply(4, 2, 1, True))
     assert node.raft.role is Role.PRECANDIDATE
-    say(node, PreVoteReply(5, 2, 1, True))
-    say(node, PreVoteReply(6, 3, 1, True), PreVoteReply(5, 3, 1, True))
+    deliver(node, PreVoteReply(5, 2, 1, True))
+    deliver(node, PreVoteReply(6, 3, 1, True), PreVoteReply(5, 3, 1, True))
     assert (node.raft.role, node.raft.term) == (Role.CANDIDATE, 5)
 
 
 @pytest.mark.parametrize("message", [LeaderHeartbeat(4, 3, 1, 0), AppendEntries(4, 3, 1, 2, 4, 0)])
 def test_a_pre_candidate_that_hears_a_leader_of_its_term_follows(message):
     node = asking()
-    say(node, message)
+    deliver(node, message)
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 3)
 
 
@@ -124,26 +126,26 @@ def test_a_single_member_wins_its_own_pre_vote():
 def test_a_pre_vote_is_granted_to_a_log_that_would_be_voted_for(asked, last, granted):
     node = member(terms=(2, 4), term=4, vote=2)
     answer = PreVoteReply(asked if granted else 4, 1, 3, granted)
-    assert say(node, PreVote(asked, 3, 1, *last)) == [answer]
+    assert deliver(node, PreVote(asked, 3, 1, *last)) == [answer]
     assert (node.raft.term, node.raft.vote, node.raft.role) == (4, 2, Role.FOLLOWER)
 
 
 @pytest.mark.parametrize(("vote", "granted"), [(0, True), (3, True), (2, False)])
 def test_in_the_term_asked_for_a_given_vote_binds(vote, granted):
     node = member(term=5, vote=vote)
-    assert say(node, PreVote(5, 3, 1, 0, 0)) == [PreVoteReply(5, 1, 3, granted)]
+    assert deliver(node, PreVote(5, 3, 1, 0, 0)) == [PreVoteReply(5, 1, 3, granted)]
 
 
 def test_a_pre_vote_of_a_smaller_term_gets_an_explicit_refusal_with_the_larger_term():
     node = member(term=9)
-    assert say(node, PreVote(5, 3, 1, 7, 4)) == [PreVoteReply(9, 1, 3, False)]
+    assert deliver(node, PreVote(5, 3, 1, 7, 4)) == [PreVoteReply(9, 1, 3, False)]
 
 
 def test_granting_a_pre_vote_does_not_reset_the_timer():
     node = member(offset=9)
     for _ in range(15):
         node.tick()
-    say(node, PreVote(5, 3, 1, 0, 0))
+    deliver(node, PreVote(5, 3, 1, 0, 0))
     assert node.raft.election_elapsed == 15
 
 
@@ -151,10 +153,10 @@ def test_granting_a_pre_vote_does_not_reset_the_timer():
 @pytest.mark.parametrize(("silence", "granted"), [(0, False), (9, False), (10, True)])
 def test_a_member_with_a_live_leader_refuses_a_pre_vote(check_quorum, silence, granted):
     node = member(offset=9, check_quorum=check_quorum)
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
     for _ in range(silence):
         node.tick()
-    (answer,) = say(node, PreVote(2, 3, 1, 0, 0))
+    (answer,) = deliver(node, PreVote(2, 3, 1, 0, 0))
     assert answer.granted == granted
 
 
@@ -162,7 +164,7 @@ def test_a_member_with_a_live_leader_refuses_a_pre_vote(check_quorum, silence, g
 def test_a_leader_refuses_a_pre_vote(check_quorum):
     group = Group.of(3, check_quorum=check_quorum)
     group.elect(1)
-    assert say(group[1], PreVote(2, 3, 1, 9, 1)) == [PreVoteReply(1, 1, 3, False)]
+    assert deliver(group[1], PreVote(2, 3, 1, 9, 1)) == [PreVoteReply(1, 1, 3, False)]
 
 
 # ── the group ────────────────────────────────────────────────────────────────────────────────
@@ -202,4 +204,4 @@ def test_members_of_unequal_terms_still_elect_a_leader():
 @pytest.mark.parametrize("message", [LeaderHeartbeat(2, 2, 1, 0), AppendEntries(2, 2, 1, 0, 0, 0)])
 def test_an_old_leader_learns_the_larger_term_also_without_check_quorum(message):
     node = member(term=6, check_quorum=False, pre_vote=True)
-    assert say(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
+    assert deliver(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]

@@ -25,7 +25,7 @@ from simswarm.swarm.raft import (
     Transition,
 )
 from simswarm.swarm.raft.membership import remove
-from tests.swarm.raft.harness import Group, drain, member, say, settle
+from tests.swarm.raft.harness import Group, deliver, drain, member, settle
 
 
 def led(size: int = 3, **settings) -> Group:
@@ -124,7 +124,7 @@ def test_lost_probes_are_sent_again_with_each_heartbeat():
     group = led()
     group.isolate(1)
     group[1].read_index(1)
-    group.pump()
+    group.deliver_all()
     group.heal()
     group[1].tick()
     again = [m for m in drain(group[1]) if isinstance(m, ReadProbe)]
@@ -134,7 +134,7 @@ def test_lost_probes_are_sent_again_with_each_heartbeat():
 def test_probes_stop_when_the_round_is_answered():
     group = led()
     group[1].read_index(1)
-    group.pump()
+    group.deliver_all()
     before = len(group.seen)
     group.tick(1, 3)
     assert not [m for m in group.seen[before:] if isinstance(m, ReadProbe)]
@@ -168,9 +168,9 @@ def test_a_follower_asks_its_leader_and_waits_until_it_has_applied_that_far():
     node = group[2]
     assert node.read_index(5)
     assert drain(node) == [ReadRequest(1, 2, 1, 5)]
-    answers = say(group[1], ReadRequest(1, 2, 1, 5))
+    answers = deliver(group[1], ReadRequest(1, 2, 1, 5))
     assert ReadProbe(1, 1, 3, 1) in answers
-    assert say(group[1], ReadProbeReply(1, 3, 1, 1)) == [ReadReply(1, 1, 2, 5, 2)]
+    assert deliver(group[1], ReadProbeReply(1, 3, 1, 1)) == [ReadReply(1, 1, 2, 5, 2)]
     node.step(ReadReply(1, 1, 2, 5, 2))
     assert results(node) == []
     node.step(AppendEntries(1, 1, 2, 1, 1, 2, group[1].raft.log.entries(2)))
@@ -183,7 +183,7 @@ def test_a_member_without_a_leader_refuses():
 
 def test_a_non_leader_refuses_a_forwarded_read():
     node = led()[2]
-    assert say(node, ReadRequest(1, 3, 2, 4)) == [ReadReply(1, 2, 3, 4, 0)]
+    assert deliver(node, ReadRequest(1, 3, 2, 4)) == [ReadReply(1, 2, 3, 4, 0)]
     asker = led()[3]
     asker.read_index(4)
     drain(asker)
@@ -209,7 +209,7 @@ def test_a_candidate_answers_no_probe_of_its_term_without_following():
     node = member()
     node.campaign()
     drain(node)
-    assert say(node, ReadProbe(1, 2, 1, 3)) == [ReadProbeReply(1, 1, 2, 3)]
+    assert deliver(node, ReadProbe(1, 2, 1, 3)) == [ReadProbeReply(1, 1, 2, 3)]
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 2)
 
 
@@ -217,7 +217,7 @@ def test_a_probe_counts_as_hearing_the_leader():
     node = member(offset=9)
     for _ in range(8):
         node.tick()
-    say(node, ReadProbe(0, 2, 1, 1))
+    deliver(node, ReadProbe(0, 2, 1, 1))
     assert (node.raft.election_elapsed, node.raft.leader) == (0, 2)
 
 
@@ -226,7 +226,7 @@ def test_while_joint_both_majorities_are_asked():
     group.elect(1)
     changes = tuple(MemberChange(ChangeKind.REMOVE, id) for id in (4, 5))
     group[1].propose_conf_change(ConfChange(changes, Transition.JOINT_EXPLICIT))
-    group.pump()
+    group.deliver_all()
     node = group[1]
     node.read_index(1)
     drain(node)
@@ -295,7 +295,7 @@ def test_after_timeout_now_there_is_no_lease_in_this_term():
     group = leased()
     group.isolate(2)
     group[1].transfer_leadership(2)
-    group.pump()
+    group.deliver_all()
     group.tick(1, 15)
     assert group[1].propose(b"the transfer was given up") is not None
     assert not group[1].has_lease
@@ -304,7 +304,7 @@ def test_after_timeout_now_there_is_no_lease_in_this_term():
 def test_a_change_of_membership_voids_the_lease_until_a_later_round():
     group = leased(dynamic=True)
     group[1].propose_conf_change(remove(3))
-    group.pump()
+    group.deliver_all()
     assert not group[1].has_lease
     group.tick(1)
     assert group[1].has_lease
@@ -322,21 +322,23 @@ def test_a_new_leader_with_a_lease_still_needs_an_entry_of_its_own():
 
 def test_a_restarted_member_keeps_the_promise_it_may_have_given():
     node = member(term=3, lease_reads=True, offset=9)
-    assert say(node, RequestVote(9, 2, 1, 5, 5)) == []
+    assert deliver(node, RequestVote(9, 2, 1, 5, 5)) == []
     for _ in range(10):
         node.tick()
-    assert say(node, RequestVote(9, 2, 1, 5, 5)) == [RequestVoteReply(9, 1, 2, True)]
+    assert deliver(node, RequestVote(9, 2, 1, 5, 5)) == [RequestVoteReply(9, 1, 2, True)]
 
 
 @pytest.mark.parametrize("term", [2, 5])
 def test_a_promise_outlasts_the_term_it_was_given_in(term):
     """A larger term is heard of in an answer to something old; that frees nobody."""
     node = member(term=1, lease_reads=True, offset=9)
-    say(node, LeaderHeartbeat(1, 3, 1, 0))
-    say(node, AppendEntriesReply(5, 2, 1, 0, rejected=True))
+    deliver(node, LeaderHeartbeat(1, 3, 1, 0))
+    deliver(node, AppendEntriesReply(5, 2, 1, 0, rejected=True))
     assert node.raft.term == 5
-    assert say(node, RequestVote(5, 2, 1, 9, 4)) == []
-    assert say(node, RequestVote(5, 2, 1, 9, 4, transfer=True)) == [RequestVoteReply(5, 1, 2, True)]
+    assert deliver(node, RequestVote(5, 2, 1, 9, 4)) == []
+    assert deliver(node, RequestVote(5, 2, 1, 9, 4, transfer=True)) == [
+        RequestVoteReply(5, 1, 2, True)
+    ]
 
 
 def test_a_member_that_granted_a_lease_does_not_campaign_on_command():

@@ -27,7 +27,7 @@ from simswarm.swarm.raft import (
     Snapshot,
     after_snapshot,
 )
-from tests.swarm.raft.harness import Group, drain, log_of, member, say, settle, terms_of
+from tests.swarm.raft.harness import Group, build_log, deliver, drain, list_terms, member, settle
 
 TRIO = Membership((1, 2, 3))
 
@@ -44,7 +44,7 @@ def install(index: int, term: int, *, leader_term: int = 3) -> InstallSnapshot:
 
 
 def test_a_compacted_log_still_knows_the_term_where_it_begins():
-    log = Log(log_of((1, 1, 2, 2)), committed=4, applied=4)
+    log = Log(build_log((1, 1, 2, 2)), committed=4, applied=4)
     log.compact(3)
     assert [log.term_at(index) for index in (0, 2, 3, 4, 5)] == [None, None, 2, 2, None]
     assert (log.compacted_index, log.last_index, log.last_term) == (3, 4, 2)
@@ -53,7 +53,7 @@ def test_a_compacted_log_still_knows_the_term_where_it_begins():
 
 
 def test_only_applied_entries_can_be_compacted():
-    log = Log(log_of((1, 1, 1)), committed=3, applied=1)
+    log = Log(build_log((1, 1, 1)), committed=3, applied=1)
     with pytest.raises(AssertionError):
         log.compact(2)
 
@@ -64,8 +64,8 @@ rising = st.lists(st.integers(1, 4), min_size=1, max_size=10).map(sorted)
 @given(rising, st.data())
 def test_a_compacted_log_behaves_like_the_full_one(terms, data):
     floor = data.draw(st.integers(0, len(terms)))
-    whole = Log(log_of(terms), committed=len(terms), applied=len(terms))
-    cut = Log(log_of(terms), committed=len(terms), applied=len(terms))
+    whole = Log(build_log(terms), committed=len(terms), applied=len(terms))
+    cut = Log(build_log(terms), committed=len(terms), applied=len(terms))
     cut.compact(floor)
     for index in range(floor, len(terms) + 2):
         assert cut.term_at(index) == whole.term_at(index)
@@ -95,15 +95,15 @@ def test_a_compacted_log_behaves_like_the_full_one(terms, data):
     ],
 )
 def test_stored_entries_stay_only_if_they_agree_with_the_snapshot(terms, index, term, left):
-    assert [e.term for e in after_snapshot(log_of(terms), snap(index, term))] == list(left)
+    assert [e.term for e in after_snapshot(build_log(terms), snap(index, term))] == list(left)
 
 
 @pytest.mark.parametrize(
     ("entries", "floor", "kept"),
     [
-        (log_of((1, 1, 2, 2)), 0, [1, 2, 3, 4]),
-        (log_of((1, 1, 2, 2))[1:], 2, [3, 4]),
-        (log_of((1, 1, 2, 2))[3:], 3, [4]),
+        (build_log((1, 1, 2, 2)), 0, [1, 2, 3, 4]),
+        (build_log((1, 1, 2, 2))[1:], 2, [3, 4]),
+        (build_log((1, 1, 2, 2))[3:], 3, [4]),
         ((), 3, []),
     ],
 )
@@ -122,7 +122,7 @@ def test_a_member_starts_from_a_snapshot_and_the_entries_around_it(entries, floo
 
 
 @pytest.mark.parametrize(
-    "entries", [log_of((1, 1, 1, 1)), log_of((1, 1)), log_of((1, 1, 2, 2, 2))[4:]]
+    "entries", [build_log((1, 1, 1, 1)), build_log((1, 1)), build_log((1, 1, 2, 2, 2))[4:]]
 )
 def test_entries_that_do_not_fit_the_snapshot_are_refused(entries):
     with pytest.raises(StorageCorrupt):
@@ -146,8 +146,8 @@ def test_a_snapshot_replaces_a_log_that_does_not_reach_it():
 
 def test_a_snapshot_replaces_entries_of_another_history():
     node = member(terms=(1, 1, 1, 1, 1, 1, 1), term=3)
-    say(node, install(5, 2))
-    assert (terms_of(node), node.raft.last_index) == ([], 5)
+    deliver(node, install(5, 2))
+    assert (list_terms(node), node.raft.last_index) == ([], 5)
 
 
 def test_a_log_that_agrees_with_the_snapshot_keeps_its_end():
@@ -156,7 +156,7 @@ def test_a_log_that_agrees_with_the_snapshot_keeps_its_end():
     (batch,) = settle(node)
     assert batch.snapshot is None
     assert [entry.index for entry in batch.committed] == [1, 2, 3]
-    assert terms_of(node) == [1, 1, 2, 2]
+    assert list_terms(node) == [1, 1, 2, 2]
     assert batch.messages[0].message == AppendEntriesReply(3, 1, 2, 3)
 
 
@@ -164,7 +164,7 @@ def test_a_log_that_agrees_with_the_snapshot_keeps_its_end():
 def test_an_old_snapshot_changes_nothing_and_gets_the_commit_index_in_response(index):
     node = member(terms=(1, 1, 2, 2), term=3, commit=3)
     drain(node)
-    assert say(node, install(index, 1)) == [AppendEntriesReply(3, 1, 2, 3)]
+    assert deliver(node, install(index, 1)) == [AppendEntriesReply(3, 1, 2, 3)]
     assert node.raft.last_index == 4
     assert node.raft.snapshot is None
 
@@ -172,7 +172,7 @@ def test_an_old_snapshot_changes_nothing_and_gets_the_commit_index_in_response(i
 @pytest.mark.parametrize("snapshot", [snap(5, 4), snap(5, 0), Snapshot(5, 2, Membership(), b"")])
 def test_an_invalid_snapshot_is_dropped(snapshot):
     node = member(terms=(1,), term=3)
-    assert say(node, InstallSnapshot(3, 2, 1, snapshot)) == []
+    assert deliver(node, InstallSnapshot(3, 2, 1, snapshot)) == []
     assert (node.raft.ignored, node.raft.last_index) == (1, 1)
 
 
@@ -181,13 +181,13 @@ def test_a_candidate_that_gets_a_snapshot_of_its_term_follows(role):
     node = member(terms=(1,), term=2, pre_vote=role is Role.PRECANDIDATE)
     node.campaign()
     drain(node)
-    say(node, install(5, 2, leader_term=node.raft.term))
+    deliver(node, install(5, 2, leader_term=node.raft.term))
     assert (node.raft.role, node.raft.leader, node.raft.last_index) == (Role.FOLLOWER, 2, 5)
 
 
 def test_an_old_leaders_snapshot_is_answered_with_the_larger_term():
     node = member(term=6)
-    assert say(node, install(5, 2)) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
+    assert deliver(node, install(5, 2)) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
 
 
 def test_a_member_with_a_snapshot_to_load_does_not_campaign():
@@ -202,9 +202,9 @@ def test_a_member_with_a_snapshot_to_load_does_not_campaign():
 
 def test_appends_continue_from_a_snapshot():
     node = member(term=3)
-    say(node, install(5, 2))
+    deliver(node, install(5, 2))
     append = AppendEntries(3, 2, 1, 5, 2, 6, (Entry(3, 6, b"x"), Entry(3, 7, b"y")))
-    assert say(node, append) == [AppendEntriesReply(3, 1, 2, 7)]
+    assert deliver(node, append) == [AppendEntriesReply(3, 1, 2, 7)]
     assert node.raft.applied == 6
 
 
@@ -212,20 +212,22 @@ def test_appends_continue_from_a_snapshot():
 def test_an_append_below_the_snapshot_appends_nothing_twice(previous):
     """A known bug: an append after index 0 was taken although the log begins later."""
     node = member(term=3)
-    say(node, install(5, 2))
+    deliver(node, install(5, 2))
     entries = tuple(Entry(2, previous + 1 + more, b"z") for more in range(2))
     old = AppendEntries(3, 2, 1, previous, 2 if previous else 0, 5, entries[: 5 - previous])
-    assert say(node, old) == [AppendEntriesReply(3, 1, 2, 5)]
+    assert deliver(node, old) == [AppendEntriesReply(3, 1, 2, 5)]
     assert node.raft.last_index == 5
 
 
 def test_votes_compare_with_the_end_of_the_snapshot():
     node = member(term=3)
-    say(node, install(5, 2))
-    assert say(node, RequestVote(9, 3, 1, 4, 2, transfer=True)) == [
+    deliver(node, install(5, 2))
+    assert deliver(node, RequestVote(9, 3, 1, 4, 2, transfer=True)) == [
         RequestVoteReply(9, 1, 3, False)
     ]
-    assert say(node, RequestVote(9, 3, 1, 5, 2, transfer=True)) == [RequestVoteReply(9, 1, 3, True)]
+    assert deliver(node, RequestVote(9, 3, 1, 5, 2, transfer=True)) == [
+        RequestVoteReply(9, 1, 3, True)
+    ]
 
 
 def test_a_write_of_the_replaced_log_proves_nothing_about_the_snapshot():
@@ -293,12 +295,12 @@ def test_nothing_is_sent_while_a_snapshot_is_in_flight():
     group.cut = {(1, 3)}
     group[1].report_unreachable(3)
     group[1].step(LeaderHeartbeatReply(1, 3, 1))
-    group.pump()
+    group.deliver_all()
     assert group[1].raft.progress[3].state is ProgressState.SNAPSHOT
     before = len(group.seen)
     group.propose(1, b"x")
     group[1].step(LeaderHeartbeatReply(1, 3, 1))
-    group.pump()
+    group.deliver_all()
     late = [m for m in group.seen[before:] if m.target == 3]
     assert not [m for m in late if isinstance(m, AppendEntries | InstallSnapshot)]
 
@@ -307,7 +309,7 @@ def under_way() -> Group:
     group = compacted()
     group[1].report_unreachable(3)
     group[1].step(LeaderHeartbeatReply(1, 3, 1))
-    group.pump()
+    group.deliver_all()
     assert group[1].raft.progress[3].state is ProgressState.SNAPSHOT
     return group
 
@@ -330,7 +332,7 @@ def test_a_snapshot_that_is_never_acknowledged_is_sent_again():
 def test_a_report_of_failure_sends_it_again_at_the_next_sign_of_life():
     group = under_way()
     group[1].report_snapshot(3, arrived=False)
-    group.pump()
+    group.deliver_all()
     assert snapshots(group) == 1
     group.heal()
     group.tick(1)
@@ -341,7 +343,7 @@ def test_a_report_of_arrival_leads_to_a_probe_after_it():
     group = under_way()
     group[1].report_snapshot(3, arrived=True)
     assert group[1].raft.progress[3].next == 8
-    say(group[3], InstallSnapshot(1, 1, 3, group[1].raft.snapshot))
+    deliver(group[3], InstallSnapshot(1, 1, 3, group[1].raft.snapshot))
     group.heal()
     group.tick(1)
     assert (snapshots(group), group[1].raft.progress[3].match) == (1, 7)
@@ -369,7 +371,7 @@ def test_a_snapshot_overtaken_by_compaction_is_followed_by_a_newer_one():
     group.propose(1, b"x")
     group[1].compact(group[1].make_snapshot(b"at 8").index)
     group[1].step(AppendEntriesReply(1, 3, 1, 7))
-    group.pump()
+    group.deliver_all()
     newest = [m for m in group.seen if isinstance(m, InstallSnapshot)][-1]
     assert newest.snapshot.index == 8
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.swarm.raft.soup import EVENTS, Soup, stir
+from tests.swarm.raft.soup import EVENTS, Soup, run_random_events
 
 happenings = st.lists(
     st.tuples(st.sampled_from(sorted(EVENTS)), st.integers(0, 1 << 12)), max_size=250
@@ -24,14 +24,14 @@ def test_no_order_of_events_breaks_safety(size, check_quorum, events):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40))
 def test_a_group_with_random_faults_is_safe_and_converges_afterwards(seed):
-    soup = stir(seed)
-    soup.calm(rounds=120)
+    soup = run_random_events(seed)
+    soup.run_without_faults(rounds=120)
     soup.check_agreement()
 
 
 def test_random_faults_cause_enough_elections_commits_and_crashes_to_be_meaningful():
     """The soup is not thin: leaders change, entries commit and conflict, members come back."""
-    soups = [stir(seed) for seed in range(20)]
+    soups = [run_random_events(seed) for seed in range(20)]
     assert sum(len(soup.observer.leaders) for soup in soups) > 100
     assert sum(len(soup.observer.committed) for soup in soups) > 500
     assert sum(host.boots - 1 for soup in soups for host in soup.hosts) > 200
@@ -48,6 +48,6 @@ def test_random_faults_cause_enough_elections_commits_and_crashes_to_be_meaningf
 @settings(max_examples=3000, phases=(Phase.generate,))
 @given(seed=st.integers(0, 2**32))
 def test_thousands_of_groups_with_random_faults_are_safe_and_converge(seed):
-    soup = stir(seed)
-    soup.calm(rounds=250)
+    soup = run_random_events(seed)
+    soup.run_without_faults(rounds=250)
     soup.check_agreement()

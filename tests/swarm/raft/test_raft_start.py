@@ -24,7 +24,7 @@ from simswarm.swarm.raft.membership import ConfChange, add_voter, encode_change,
 from simswarm.swarm.raft.progress import NEVER, Progress
 from simswarm.swarm.raft.raft import NO_VOTE
 from simswarm.swarm.raft.ready import NO_LEASE, Reads
-from tests.swarm.raft.harness import FixedEntropy, Group, drain, log_of, member, say, settle
+from tests.swarm.raft.harness import FixedEntropy, Group, build_log, deliver, drain, member, settle
 
 
 def slots(thing: object) -> dict[str, object]:
@@ -327,7 +327,7 @@ def test_an_invalid_log_is_detected():
         ("persisted", 4),
         ("submitted_index", 4),
     ):
-        log = Log(log_of([1, 1, 2]), committed=2, applied=1)
+        log = Log(build_log([1, 1, 2]), committed=2, applied=1)
         log.check_invariants()
         setattr(log, name, value)
         with pytest.raises(AssertionError):
@@ -336,7 +336,7 @@ def test_an_invalid_log_is_detected():
 
 def test_a_grant_during_a_leaders_lease_is_ignored():
     node = member()
-    say(node, LeaderHeartbeat(1, 2, 1, 0))
-    assert say(node, PreVoteReply(2, 3, 1, True)) == []
+    deliver(node, LeaderHeartbeat(1, 2, 1, 0))
+    assert deliver(node, PreVoteReply(2, 3, 1, True)) == []
     assert node.raft.term == 1
     assert drain(node) == []

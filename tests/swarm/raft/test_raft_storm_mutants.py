@@ -31,9 +31,9 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.step import RULES
-from tests.swarm.raft.observer import Violated
-from tests.swarm.raft.reconfiguring_soup import rage
-from tests.swarm.raft.soup import EVENTS, stir
+from tests.swarm.raft.observer import InvariantViolation
+from tests.swarm.raft.reconfiguring_soup import run_random_reconfigurations
+from tests.swarm.raft.soup import EVENTS, run_random_events
 
 SEEDS = 300
 READING = EVENTS | {"read": 20, "tick": 20, "cut": 1, "heal": 1}
@@ -239,8 +239,8 @@ UNSAFE = [
 def first_violation() -> str:
     for seed in range(SEEDS):
         try:
-            rage(seed)
-        except Violated as violation:
+            run_random_reconfigurations(seed)
+        except InvariantViolation as violation:
             return str(violation)
     return f"none in {SEEDS} storms"
 
@@ -274,14 +274,14 @@ def test_stale_reads_are_caught(mutant, monkeypatch):
     caught = "nothing"
     for seed in range(SEEDS):
         try:
-            stir(seed, 3000, events=READING, check_quorum=False)
-        except Violated as violation:
+            run_random_events(seed, 3000, events=READING, check_quorum=False)
+        except InvariantViolation as violation:
             caught = str(violation)
             break
     assert caught.split()[0] == "I15"
 
 
-# ── rules without which the group gets stuck: calm shows it ──────────────────────────────────
+# ── rules without which the group gets stuck: the fault-free phase shows it ──────────────────
 
 
 def joint_configuration_is_left_only_at_the_first_try(patch):
@@ -327,11 +327,11 @@ STUCK = [
 
 def first_disagreement() -> str:
     for seed in range(SEEDS):
-        storm = rage(seed)
+        soup = run_random_reconfigurations(seed)
         try:
-            storm.calm(rounds=120)
-            storm.check_agreement()
-        except Violated as violation:
+            soup.run_without_faults(rounds=120)
+            soup.check_agreement()
+        except InvariantViolation as violation:
             return str(violation)
     return f"none in {SEEDS} storms"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.swarm.raft import AppendEntries, LeaderHeartbeat, RequestVote, Role, TimeoutNow
-from tests.swarm.raft.harness import Group, drain, member, say
+from tests.swarm.raft.harness import Group, deliver, drain, member
 
 
 def led(**settings):
@@ -19,7 +19,7 @@ def test_a_follower_that_has_everything_takes_over_at_once(pre_vote):
     group = led(pre_vote=pre_vote)
     group.propose(1, b"x")
     assert group[1].transfer_leadership(2)
-    group.pump()
+    group.deliver_all()
     assert group.leaders() == [2]
     assert group[2].raft.term == 2
     assert group[1].raft.leader == 2
@@ -69,7 +69,7 @@ def test_a_lost_request_is_repeated():
     group = led()
     group.isolate(2)
     group[1].transfer_leadership(2)
-    group.pump()
+    group.deliver_all()
     group.heal()
     group.tick(1)
     assert group.leaders() == [2]
@@ -92,7 +92,7 @@ def test_a_second_target_replaces_the_first():
     group.isolate(2)
     group[1].transfer_leadership(2)
     assert group[1].transfer_leadership(3)
-    group.pump()
+    group.deliver_all()
     assert group.leaders() == [3]
 
 
@@ -121,5 +121,5 @@ def test_transfers_to_non_members_or_from_non_leaders_are_refused():
 @pytest.mark.parametrize("term", [0, 1])
 def test_a_request_of_an_old_term_is_void(term):
     node = member(terms=(2,), term=2)
-    assert say(node, TimeoutNow(term, 2, 1)) == []
+    assert deliver(node, TimeoutNow(term, 2, 1)) == []
     assert node.raft.role is Role.FOLLOWER

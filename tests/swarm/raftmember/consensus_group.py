@@ -41,8 +41,8 @@ def address(name: str) -> str:
     return f"{name}:2377"
 
 
-class Player:
-    """One member, its disk and its machine."""
+class ListStateMachine:
+    """A member's state machine, which appends entries to a list, with its disk and callbacks."""
 
     def __init__(self, name: str, raft_id: int) -> None:
         self.member = Member(raft_id, name, address(name))
@@ -61,7 +61,7 @@ class Player:
     def image(self) -> Mapping[str, bytes]:
         return {name: frame_file(tuple(records)) for name, records in self.files.items()}
 
-    # the machine
+    # the state machine
 
     def apply(self, entry: Entry) -> None:
         self.index = entry.index
@@ -94,15 +94,15 @@ class Player:
         return False
 
 
-class Band:
-    """A group of players; the founders know each other from the start."""
+class ConsensusGroup:
+    """A group of `Consensus` instances, in which the founders are the initial configuration."""
 
     def __init__(self, founders: str = "abc", **settings: Any) -> None:
         self.now = 0
         self.raft = settings.pop("raft", {})
         self.settings = {"dynamic": True, "encrypted": False, **settings}
         self.founders = founders
-        self.players: dict[str, Player] = {}
+        self.machines: dict[str, ListStateMachine] = {}
         self.wire: deque[tuple[str, Send]] = deque()
         self.sent: list[tuple[str, Send]] = []
         for name in founders:
@@ -110,7 +110,7 @@ class Band:
         self.settle()
 
     def __getitem__(self, name: str) -> Consensus:
-        consensus = self.players[name].consensus
+        consensus = self.machines[name].consensus
         assert consensus is not None
         return consensus
 
@@ -118,8 +118,8 @@ class Band:
     def leader(self) -> str:
         leading = [
             name
-            for name, player in self.players.items()
-            if player.consensus and player.consensus.raw.raft.role.name == "LEADER"
+            for name, machine in self.machines.items()
+            if machine.consensus and machine.consensus.raw.raft.role.name == "LEADER"
         ]
         assert leading
         return max(leading, key=lambda name: self[name].raw.raft.term)
@@ -128,116 +128,116 @@ class Band:
         return Member(ord(name) - ord("a") + 1, name, address(name))
 
     def start(self, name: str) -> None:
-        """Boot a member: a newcomer knows the founders alone."""
-        player = self.players.get(name)
-        if player is None:
-            player = self.players[name] = Player(name, self.member(name).raft_id)
-        player.boots += 1
-        player.items, player.index, player.halted = [], 0, ""
-        player.out = Outbox(codec.encode, Now(self.now, self.now))
+        """Boot a member. A new member starts with only the founders in its configuration."""
+        machine = self.machines.get(name)
+        if machine is None:
+            machine = self.machines[name] = ListStateMachine(name, self.member(name).raft_id)
+        machine.boots += 1
+        machine.items, machine.index, machine.halted = [], 0, ""
+        machine.out = Outbox(codec.encode, Now(self.now, self.now))
         options = dict(self.settings)
         founders = tuple(self.member(founder) for founder in self.founders)
         config = RaftConfig(
-            player.member.raft_id,
+            machine.member.raft_id,
             tuple(founder.raft_id for founder in founders),
             dynamic=options.pop("dynamic"),
             **self.raft,
         )
-        player.consensus = Consensus(
+        machine.consensus = Consensus(
             GroupSettings(config, founders, tick=TICK, **options),
-            player.image(),
-            player.out,
-            Entropy(7, f"/{name}/{player.boots}"),
-            state_machine=player,
-            owner=player,
+            machine.image(),
+            machine.out,
+            Entropy(7, f"/{name}/{machine.boots}"),
+            state_machine=machine,
+            owner=machine,
         )
-        player.consensus.boot(name == CAMPAIGNER and player.boots == 1)
-        self.finish(player)
+        machine.consensus.boot(name == CAMPAIGNER and machine.boots == 1)
+        self.finish_step(machine)
 
     def stop(self, name: str) -> None:
-        self.players[name].consensus = None
+        self.machines[name].consensus = None
 
-    def finish(self, player: Player) -> None:
-        """End a step: what it asked for happens, writes at once."""
+    def finish_step(self, machine: ListStateMachine) -> None:
+        """Perform the effects of a member's step, and complete its writes immediately."""
         writes: list[Write] = []
-        assert player.consensus is not None
-        player.consensus.process_ready()
-        player.consensus.check_invariants()
-        for effect in player.out.drain():
+        assert machine.consensus is not None
+        machine.consensus.process_ready()
+        machine.consensus.check_invariants()
+        for effect in machine.out.drain():
             match effect:
                 case Send():
-                    self.sent.append((player.member.name, effect))
-                    self.wire.append((player.member.name, effect))
+                    self.sent.append((machine.member.name, effect))
+                    self.wire.append((machine.member.name, effect))
                 case Write():
                     writes.append(effect)
                 case SetTimer(key, at) if key.name == "tick":
-                    player.tick_at = at
+                    machine.tick_at = at
                 case Observe(kind, fields):
-                    player.trace.append((kind, dict(fields)))
+                    machine.trace.append((kind, dict(fields)))
                 case Halt(reason):
-                    player.halted, player.consensus = reason, None
+                    machine.halted, machine.consensus = reason, None
                     return
         for write in writes:
-            self.end(player, write)
+            self.complete_write(machine, write)
 
-    def end(self, player: Player, write: Write) -> None:
+    def complete_write(self, machine: ListStateMachine, write: Write) -> None:
         if write.mode is WriteMode.REMOVE:
-            player.files.pop(write.file, None)
+            machine.files.pop(write.file, None)
         elif write.mode is WriteMode.REPLACE:
-            player.files[write.file] = list(write.records)
+            machine.files[write.file] = list(write.records)
         else:
-            player.files.setdefault(write.file, []).extend(write.records)
-        if player.consensus is not None:
-            player.consensus.on_write_completed(Written(write.token, None, write.owner))
-            self.finish(player)
+            machine.files.setdefault(write.file, []).extend(write.records)
+        if machine.consensus is not None:
+            machine.consensus.on_write_completed(Written(write.token, None, write.owner))
+            self.finish_step(machine)
 
     def settle(self) -> None:
         while self.wire:
             source, send = self.wire.popleft()
-            for player in self.players.values():
-                if player.member.address == send.target and player.consensus is not None:
+            for machine in self.machines.values():
+                if machine.member.address == send.target and machine.consensus is not None:
                     message = codec.decode(send.frame)
                     if isinstance(message, TransportMessage):
-                        player.consensus.receive_transport(address(source), message)
+                        machine.consensus.receive_transport(address(source), message)
                     else:
-                        player.consensus.receive(address(source), message)
-                    self.finish(player)
+                        machine.consensus.receive(address(source), message)
+                    self.finish_step(machine)
 
-    def advance(self, ticks: int, but: str = "") -> None:
-        """Let time pass for all but those who stand still."""
+    def advance(self, ticks: int, paused: str = "") -> None:
+        """Advance the clock by `ticks`. The members in `paused` don't tick."""
         end = self.now + ticks * TICK
         while True:
             self.settle()
             due = [
-                (player.tick_at, name)
-                for name, player in self.players.items()
-                if player.consensus is not None and name not in but and player.tick_at <= end
+                (machine.tick_at, name)
+                for name, machine in self.machines.items()
+                if machine.consensus is not None and name not in paused and machine.tick_at <= end
             ]
             if not due:
                 break
             at, name = min(due)
             self.now = max(self.now, at)
-            player = self.players[name]
-            player.out.now = Now(self.now, self.now)
+            machine = self.machines[name]
+            machine.out.now = Now(self.now, self.now)
             self[name].on_timer("tick")
-            self.finish(player)
+            self.finish_step(machine)
         self.now = end
-        for player in self.players.values():
-            player.out.now = Now(self.now, self.now)
+        for machine in self.machines.values():
+            machine.out.now = Now(self.now, self.now)
 
     def write(self, *items: bytes) -> None:
         for item in items:
             assert self[self.leader].raw.propose(item) is not None
-            self.finish(self.players[self.leader])
+            self.finish_step(self.machines[self.leader])
             self.settle()
 
     def change(self, change: Any, newcomers: str = "") -> None:
-        """Change the membership, and wait until it has come to everybody."""
+        """Propose a membership change, and advance the clock so that all members apply it."""
         leader = self.leader
         members = tuple(self.member(name) for name in newcomers)
         assert self[leader].propose_change(change, members) is not None
-        self.finish(self.players[leader])
+        self.finish_step(self.machines[leader])
         self.advance(3)
 
-    def chunks(self) -> int:
+    def count_chunks(self) -> int:
         return sum(send.channel is Channel.BULK for _, send in self.sent)

@@ -9,7 +9,7 @@ from simswarm.swarm.base.effects import Effect, Write, WriteMode
 from simswarm.swarm.base.records import frame_file
 
 
-class Platter:
+class ManualDisk:
     """Files of records, and writes that wait to become durable."""
 
     def __init__(self) -> None:
@@ -21,8 +21,8 @@ class Platter:
         self.waiting.extend(writes)
         return writes
 
-    def end(self) -> Write:
-        """The oldest write becomes durable."""
+    def complete_write(self) -> Write:
+        """Make the oldest pending write durable, and return it."""
         write = self.waiting.popleft()
         if write.mode is WriteMode.REMOVE:
             self.files.pop(write.file, None)

@@ -17,8 +17,8 @@ from simswarm.swarm.raft import Entry, HardState
 from simswarm.swarm.raftmember.keys import KEYS_FILE, DataKeyManager
 from simswarm.swarm.raftmember.wal import WriteAheadLog, is_segment_file, read
 from simswarm.swarm.wire import codec
-from tests.swarm.manager.manager_group import Trio, create
-from tests.swarm.raftmember.manual_disk import Platter
+from tests.swarm.manager.manager_group import ManagerGroup, create
+from tests.swarm.raftmember.manual_disk import ManualDisk
 
 UNLOCK, OTHER = b"u" * 32, b"o" * 32
 ENTRIES = tuple(Entry(1, number, b"MARKER %d" % number) for number in range(1, 7))
@@ -28,10 +28,10 @@ class Machine:
     """Keys and log of one manager, driven as its replica drives them."""
 
     def __init__(self, files: dict[str, list[bytes]], unlock: bytes, boot: int) -> None:
-        self.platter = Platter()
-        self.platter.files = files
+        self.disk = ManualDisk()
+        self.disk.files = files
         self.out = Outbox(codec.encode, Now(0, 0))
-        disk = self.platter.image()
+        disk = self.disk.image()
         self.keys = DataKeyManager(disk, unlock, self.out, Entropy(boot))
         self.image = read(disk, self.keys.encrypter)
         self.wal = WriteAheadLog(self.out, self.keys.encrypter, 60)
@@ -43,10 +43,10 @@ class Machine:
         while writes is None or ended < writes:
             if self.keys.usable and self.keys.rewrite_due and not self.wal.barrier:
                 self.keys.on_log_rewrite_started(self.wal.rewrite(self.entries))
-            self.platter.take(self.out.drain())
-            if not self.platter.waiting:
+            self.disk.take(self.out.drain())
+            if not self.disk.waiting:
                 break
-            token = self.platter.end().token
+            token = self.disk.complete_write().token
             ended += 1
             batch = self.wal.on_write_completed(token)
             if batch is None:
@@ -58,7 +58,7 @@ class Machine:
 
     @property
     def entries(self) -> tuple[Entry, ...]:
-        return read(self.platter.image(), self.keys.encrypter).entries
+        return read(self.disk.image(), self.keys.encrypter).entries
 
 
 def filled(unlock: bytes = b"") -> dict[str, list[bytes]]:
@@ -67,7 +67,7 @@ def filled(unlock: bytes = b"") -> dict[str, list[bytes]]:
     for entry in ENTRIES:
         machine.wal.append((entry,), HardState(1, 1, entry.index))
         machine.run()
-    return machine.platter.files
+    return machine.disk.files
 
 
 def copied(files: dict[str, list[bytes]]) -> dict[str, list[bytes]]:
@@ -85,7 +85,7 @@ def test_keys_are_durable_before_anything_is_encrypted():
     assert not machine.keys.usable
     machine.run(1)
     assert machine.keys.usable
-    assert list(machine.platter.files) == [KEYS_FILE]
+    assert list(machine.disk.files) == [KEYS_FILE]
 
 
 @pytest.mark.parametrize("unlock", [b"", UNLOCK])
@@ -100,16 +100,16 @@ def test_mgr16_a_rotation_of_the_data_key_survives_a_crash_at_every_write(unlock
         machine = Machine(copied(before), unlock, 2)
         machine.keys.rotate()
         machine.run(crash)
-        again = Machine(machine.platter.files, unlock, 3)
+        again = Machine(machine.disk.files, unlock, 3)
         assert again.image.entries == ENTRIES, crash
         assert again.image.hard_state == HardState(1, 1, 6), crash
         again.run()
         if crash == 0:
             continue  # the rotation had not begun
-        after = again.platter.files
+        after = again.disk.files
         assert current(after, unlock) != old
         reader = KeyEncrypter((current(after, unlock),), Entropy(9))
-        assert read(again.platter.image(), reader).entries == ENTRIES, "all of it with the new key"
+        assert read(again.disk.image(), reader).entries == ENTRIES, "all of it with the new key"
         assert len(list(filter(is_segment_file, after))) == 1
 
 
@@ -163,18 +163,18 @@ def test_mgr24_locking_during_a_rotation_leaves_no_key_that_was_unencrypted():
     begun = Machine(copied(before), b"", 2)
     begun.keys.rotate()
     begun.run(1)
-    clear = decode_keys(begun.platter.files[KEYS_FILE][0], b"")
+    clear = decode_keys(begun.disk.files[KEYS_FILE][0], b"")
     assert clear.pending
     steps = 1
     for crash in range(100):
-        machine = Machine(copied(begun.platter.files), b"", 3)
+        machine = Machine(copied(begun.disk.files), b"", 3)
         machine.keys.lock(UNLOCK, 5)
         steps = machine.run(crash)
         locked = UNLOCK if crash else b""  # the lock itself may not be durable yet
-        again = Machine(machine.platter.files, locked, 4)
+        again = Machine(machine.disk.files, locked, 4)
         again.keys.lock(UNLOCK, 5)
         again.run()
-        assert current(again.platter.files, UNLOCK) not in clear.readable, crash
+        assert current(again.disk.files, UNLOCK) not in clear.readable, crash
         assert again.entries == ENTRIES
         if steps < crash:
             break
@@ -200,45 +200,45 @@ def test_a_key_file_that_is_missing_or_damaged_is_refused():
 
 
 def test_each_manager_has_its_own_keys_and_encrypts_everything():
-    trio = Trio()
-    trio.ask("m1", create("a-service-that-nobody-may-read"))
-    trio.advance(2 * SECOND)
-    disks = [b"".join(host.bytes().values()) for host in trio.hosts.values()]
+    managers = ManagerGroup()
+    managers.request("m1", create("a-service-that-nobody-may-read"))
+    managers.advance(2 * SECOND)
+    disks = [b"".join(host.read_disk().values()) for host in managers.hosts.values()]
     assert not any(b"nobody-may-read" in disk for disk in disks)
-    assert len({current(host.disk) for host in trio.hosts.values()}) == 3
+    assert len({current(host.disk) for host in managers.hosts.values()}) == 3
 
 
 def test_mgr16_a_manager_rotates_its_key_and_boots_from_the_new_files():
-    trio = Trio()
-    for host in trio.hosts.values():
+    managers = ManagerGroup()
+    for host in managers.hosts.values():
         host.config = replace(host.config, raft=replace(host.config.raft, segment_bytes=500))
-        trio.crash(host.name)
-        trio.boot(host.name)
-    trio.advance(30 * SECOND)
+        managers.crash(host.name)
+        managers.boot(host.name)
+    managers.advance(30 * SECOND)
     for number in range(5):
-        trio.ask("m1", create(f"before{number}"))
-    leader, old = trio.leader, current(trio[trio.leader].disk)
-    trio.step(leader, lambda m: m.replica.consensus.keys.rotate())
-    trio.ask("m1", create("during"))
-    trio.advance(2 * SECOND)
-    assert current(trio[leader].disk) != old
-    trio.ask("m1", create("after"))
-    trio.crash(leader)
-    trio.boot(leader)
-    trio.advance(60 * SECOND)
-    names = {service.spec.name for service in trio.manager(leader).store.find(Service)}
+        managers.request("m1", create(f"before{number}"))
+    leader, old = managers.leader, current(managers[managers.leader].disk)
+    managers.step(leader, lambda m: m.replica.consensus.keys.rotate())
+    managers.request("m1", create("during"))
+    managers.advance(2 * SECOND)
+    assert current(managers[leader].disk) != old
+    managers.request("m1", create("after"))
+    managers.crash(leader)
+    managers.boot(leader)
+    managers.advance(60 * SECOND)
+    names = {service.spec.name for service in managers.manager(leader).store.find(Service)}
     assert names == {*(f"before{number}" for number in range(5)), "during", "after"}
 
 
 def test_a_locked_manager_boots_with_its_unlock_key_alone():
-    trio = Trio()
-    host = trio["m2"]
-    trio.step("m2", lambda m: m.replica.consensus.keys.lock(UNLOCK, 3))
-    trio.advance(2 * SECOND)
-    trio.crash("m2")
+    managers = ManagerGroup()
+    host = managers["m2"]
+    managers.step("m2", lambda m: m.replica.consensus.keys.lock(UNLOCK, 3))
+    managers.advance(2 * SECOND)
+    managers.crash("m2")
     with pytest.raises(WrongKey):
-        trio.boot("m2")
+        managers.boot("m2")
     host.config = replace(host.config, unlock_key=format_unlock_key(UNLOCK))
-    trio.boot("m2")
-    trio.advance(2 * SECOND)
-    assert trio.manager("m2").replica.consensus.raw.raft.commit > 0
+    managers.boot("m2")
+    managers.advance(2 * SECOND)
+    assert managers.manager("m2").replica.consensus.raw.raft.commit > 0

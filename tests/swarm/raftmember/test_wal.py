@@ -27,7 +27,7 @@ from simswarm.swarm.raftmember.wal import (
     segment_file_name,
 )
 from simswarm.swarm.wire import codec
-from tests.swarm.raftmember.manual_disk import Platter
+from tests.swarm.raftmember.manual_disk import ManualDisk
 
 FIRST, SECOND = segment_file_name(1), segment_file_name(2)
 KEY = b"k" * 32
@@ -53,9 +53,9 @@ class Log:
         limit: int = 1 << 20,
     ) -> None:
         self.out = Outbox(codec.encode, Now(0, 0))
-        self.platter = Platter()
+        self.disk = ManualDisk()
         for name, content in (disk or {}).items():
-            self.platter.files[name] = list(recover(content, name).records)
+            self.disk.files[name] = list(recover(content, name).records)
         self.wal = WriteAheadLog(self.out, by, limit)
         if disk:
             self.wal.repair(read(disk, by))
@@ -64,21 +64,21 @@ class Log:
         entries = [record for record in records if isinstance(record, Entry)]
         states = [record for record in records if isinstance(record, HardState)]
         self.wal.append(entries, states[-1] if states else None)
-        writes = self.platter.take(self.out.drain())
+        writes = self.disk.take(self.out.drain())
         if end:
-            self.end()
+            self.complete_write()
         return writes
 
-    def end(self) -> None:
-        while self.platter.waiting:
-            batch = self.wal.on_write_completed(self.platter.end().token)
+    def complete_write(self) -> None:
+        while self.disk.waiting:
+            batch = self.wal.on_write_completed(self.disk.complete_write().token)
             if batch is not None:
                 self.wal.remove(batch.obsolete)
-            self.platter.take(self.out.drain())
+            self.disk.take(self.out.drain())
 
     @property
     def image(self) -> dict[str, bytes]:
-        return self.platter.image()
+        return self.disk.image()
 
 
 def written(*batches: tuple[Record, ...], by: Encrypter = PLAIN, limit: int = 1 << 20) -> Log:
@@ -137,14 +137,14 @@ def test_a_batch_of_any_size_reads_back(count):
 
 def test_an_invalid_batch_is_refused():
     log = written((entry(1, 1),))
-    log.platter.files[FIRST].append(PLAIN.encrypt(b"\x92\x63", b""))
+    log.disk.files[FIRST].append(PLAIN.encrypt(b"\x92\x63", b""))
     with pytest.raises(StorageCorrupt, match="not a batch"):
         read(log.image)
 
 
 def test_a_record_of_an_unknown_kind_is_refused():
     log = written((entry(1, 1),))
-    log.platter.files[FIRST].append(PLAIN.encrypt(b"\x91\x92\x63\x01", b""))
+    log.disk.files[FIRST].append(PLAIN.encrypt(b"\x91\x92\x63\x01", b""))
     with pytest.raises(StorageCorrupt, match="unknown kind"):
         read(log.image)
 
@@ -194,7 +194,7 @@ def test_a_torn_tail_is_replaced_by_the_complete_records():
     image[FIRST] = image[FIRST][:-1]
     assert read(image).entries == (entry(1, 1),)
     log = Log(image)
-    (write,) = log.platter.take(log.out.drain())
+    (write,) = log.disk.take(log.out.drain())
     assert write.mode is WriteMode.REPLACE
     assert log.wal.barrier == write.token
     log.append(entry(2, 2))
@@ -225,7 +225,7 @@ def test_a_segment_begins_only_when_the_one_before_is_durable():
     log = Log(limit=1)
     writes = [log.append(entry(1, number), end=False)[0] for number in (1, 2, 3)]
     assert {write.file for write in writes} == {FIRST}
-    log.end()
+    log.complete_write()
     assert log.append(entry(1, 4))[0].file == SECOND
 
 
@@ -281,7 +281,7 @@ def test_remaining_segments_may_overwrite_entries_of_a_deleted_segment():
 def test_records_missing_at_a_segments_end_are_noticed():
     for by in (PLAIN, encrypter()):
         log = three_segments(by)
-        log.platter.files[SECOND].pop()
+        log.disk.files[SECOND].pop()
         with pytest.raises(StorageCorrupt, match="records are missing before"):
             read(log.image, by)
 
@@ -304,7 +304,7 @@ def test_a_foreign_segment_is_refused(name):
 )
 def test_every_field_of_a_header_is_validated(change, said):
     log = three_segments()
-    records = log.platter.files[SECOND]
+    records = log.disk.files[SECOND]
     head = msgspec.msgpack.decode(PLAIN.decrypt(records[0], b""), type=SegmentHeader)
     changed = msgspec.structs.replace(head, **change)
     records[0] = PLAIN.encrypt(msgspec.msgpack.encode(changed), b"")
@@ -322,17 +322,17 @@ def test_a_rewritten_log_starts_anew_and_the_old_segments_go():
     log = three_segments()
     entries = read(log.image).entries
     token = log.wal.rewrite(entries)
-    (write,) = log.platter.take(log.out.drain())
+    (write,) = log.disk.take(log.out.drain())
     assert (write.token, write.file, write.mode) == (token, segment_file_name(4), WriteMode.REPLACE)
     assert log.wal.get_plaintext_write(write) == Write(WAL, WriteMode.APPEND, (), token)
     log.append(entry(1, 4), end=False)
-    assert log.platter.end() == write
+    assert log.disk.complete_write() == write
     both = read(log.image)
     assert both.obsolete == tuple(segment_file_name(number) for number in (1, 2, 3))
     assert (both.entries, both.hard_state) == (entries, HardState(1, 1, 2))
     log.wal.remove(log.wal.on_write_completed(token).obsolete)
-    log.platter.take(log.out.drain())
-    log.end()
+    log.disk.take(log.out.drain())
+    log.complete_write()
     assert list(log.image) == [segment_file_name(4)]
     assert read(log.image).entries == (*entries, entry(1, 4))
 
@@ -356,14 +356,14 @@ def test_another_key_is_refused_with_the_location():
 
 
 def test_moved_encrypted_records_are_detected():
-    whole = three_segments(encrypter()).platter.files
+    whole = three_segments(encrypter()).disk.files
     names = list(whole)
     for one, other in ((0, 1), (1, 2), (0, 2)):
         files = dict(whole)
         files[names[one]], files[names[other]] = files[names[other]], files[names[one]]
         with pytest.raises(StorageCorrupt):
             read({name: frame_file(tuple(records)) for name, records in files.items()}, encrypter())
-    two = written((entry(1, 1),), (entry(1, 2),), by=encrypter()).platter.files[FIRST]
+    two = written((entry(1, 1),), (entry(1, 2),), by=encrypter()).disk.files[FIRST]
     for change in ([two[0], two[2], two[1]], [two[0], two[2]], [*two, two[1]]):
         files = {FIRST: change}
         with pytest.raises(StorageCorrupt):
@@ -398,8 +398,8 @@ def batches(draw) -> list[tuple[Record, ...]]:
 
 def end_some(log: Log, draw) -> None:
     """A crash: a prefix of what waits is durable, perhaps with part of a record behind it."""
-    for _ in range(draw(st.integers(0, len(log.platter.waiting)))):
-        log.platter.end()
+    for _ in range(draw(st.integers(0, len(log.disk.waiting)))):
+        log.disk.complete_write()
 
 
 @given(st.data(), st.sampled_from([1, 200, 1 << 20]))
@@ -410,11 +410,11 @@ def test_a_log_that_is_crashed_or_damaged_is_a_prefix_of_itself_or_refused(data,
         log.append(*batch, end=False)
         given_so_far += [codec.encode_record(record) for record in batch]
         if data.draw(st.booleans()):
-            log.end()
+            log.complete_write()
             durable = len(given_so_far)
         elif data.draw(st.integers(0, 3)) == 0:
             end_some(log, data.draw)
-            image, torn = log.image, log.platter.waiting
+            image, torn = log.image, log.disk.waiting
             if torn and torn[0].mode is WriteMode.APPEND:
                 rest = frame_file(torn[0].records)[1:]
                 image[torn[0].file] += rest[: data.draw(st.integers(0, len(rest) - 1))]
@@ -424,12 +424,12 @@ def test_a_log_that_is_crashed_or_damaged_is_a_prefix_of_itself_or_refused(data,
             assert list(kept) == given_so_far[: len(kept)]
             # what was lost can't be written on top of: this history is over
             log = Log(image, by=encrypter(boots), limit=limit)
-            log.platter.take(log.out.drain())
-            log.end()
+            log.disk.take(log.out.drain())
+            log.complete_write()
             assert read(log.image, encrypter()).payloads == kept
             given_so_far, durable = list(kept), len(kept)
             break
-    log.end()
+    log.complete_write()
     image = log.image
     if not image:
         return

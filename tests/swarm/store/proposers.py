@@ -9,8 +9,8 @@ from simswarm.swarm.base.time import Now
 from simswarm.swarm.store import ObjectChange, Outcome, Store, Tx
 
 
-class Manual:
-    """Commits when told to; a store is built around it."""
+class ManualProposer:
+    """A proposer with its own store, whose proposals the test commits."""
 
     def __init__(self, *, leads: bool = True, immediate: bool = False) -> None:
         self.leads = leads
@@ -37,7 +37,7 @@ class Manual:
             self.commit()
 
     def commit(self) -> tuple[ObjectChange, ...]:
-        """The proposal under way commits."""
+        """Commit the pending proposal, and return its changes."""
         _, changes = self.proposed.pop(0)
         self.index += 1
         self.store.apply(changes, self.index)
@@ -45,8 +45,8 @@ class Manual:
         return changes
 
 
-class Do:
-    """A write made of a function, which is its own owner."""
+class FunctionWrite:
+    """A store write that calls a function, and records its own outcomes."""
 
     def __init__(self, function, name: str = "test.do") -> None:
         self.function = function

@@ -45,7 +45,7 @@ from simswarm.swarm.store import (
     by_slot,
     by_state,
 )
-from tests.swarm.store.proposers import Do, Manual
+from tests.swarm.store.proposers import FunctionWrite, ManualProposer
 
 SPEC = TaskSpec(ContainerSpec("nginx"))
 
@@ -59,15 +59,15 @@ def task(id: str, **fields) -> Task:
     return Task(id, SPEC, "s", "web", status, TaskState.RUNNING, **fields)
 
 
-def creating(*items) -> Do:
+def creating(*items) -> FunctionWrite:
     def create(tx):
         for item in items:
             tx.create(item)
 
-    return Do(create)
+    return FunctionWrite(create)
 
 
-def run(manual: Manual, write: Do) -> Do:
+def run(manual: ManualProposer, write: FunctionWrite) -> FunctionWrite:
     manual.store.update(write, write)
     return write
 
@@ -81,7 +81,7 @@ class Told:
 
 
 def test_nothing_changes_before_the_commit():
-    manual = Manual()
+    manual = ManualProposer()
     write = run(manual, creating(service("a")))
     assert manual.store.find(Service) == []
     assert write.outcomes == []
@@ -91,10 +91,10 @@ def test_nothing_changes_before_the_commit():
 
 
 def test_writes_wait_for_the_one_in_flight_and_see_what_it_did():
-    manual = Manual()
+    manual = ManualProposer()
     first = run(manual, creating(service("a")))
     seen: list = []
-    second = run(manual, Do(lambda tx: seen.extend(tx.find(Service))))
+    second = run(manual, FunctionWrite(lambda tx: seen.extend(tx.find(Service))))
     third = run(manual, creating(service("b")))
     assert (first.ran, second.ran, third.ran) == (1, 0, 0)
     manual.commit()
@@ -105,25 +105,25 @@ def test_writes_wait_for_the_one_in_flight_and_see_what_it_did():
 
 
 def test_mgr18_a_write_that_raises_is_dropped_entirely():
-    manual = Manual()
+    manual = ManualProposer()
 
     def half(tx):
         tx.create(service("a"))
         raise NotFound("no")
 
-    write = run(manual, Do(half))
+    write = run(manual, FunctionWrite(half))
     assert write.outcomes[0].error.message == "no"
     assert manual.proposed == []
 
 
 def test_a_write_without_an_owner_notifies_nobody():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     manual.store.update(creating(service("a")))
     assert len(manual.store.find(Service)) == 1
 
 
 def test_a_write_waits_until_this_manager_leads():
-    manual = Manual(leads=False)
+    manual = ManualProposer(leads=False)
     write = run(manual, creating(service("a")))
     assert write.ran == 0
     manual.leads = True
@@ -132,7 +132,7 @@ def test_a_write_waits_until_this_manager_leads():
 
 
 def test_losing_leadership_refuses_all_and_a_late_commit_is_applied():
-    manual = Manual()
+    manual = ManualProposer()
     first, second = run(manual, creating(service("a"))), run(manual, creating(service("b")))
     manual.leads = False
     error = NotLeader("lost")
@@ -146,10 +146,10 @@ def test_losing_leadership_refuses_all_and_a_late_commit_is_applied():
 
 
 def test_a_write_queued_in_a_refusal_callback_is_not_refused_with_the_same_batch():
-    manual = Manual()
+    manual = ManualProposer()
     again = creating(service("b"))
 
-    class Stubborn(Do):
+    class Stubborn(FunctionWrite):
         def on_outcome(self, write, outcome):
             manual.store.update(again, again)
 
@@ -162,7 +162,7 @@ def test_a_write_queued_in_a_refusal_callback_is_not_refused_with_the_same_batch
 
 
 def test_a_proposal_that_cannot_start_is_dropped_and_the_next_runs():
-    manual = Manual()
+    manual = ManualProposer()
     manual.refuse_next = ProposalTooLarge("too large")
     first, second = creating(service("a")), creating(service("b"))
     run(manual, first)
@@ -174,7 +174,7 @@ def test_a_proposal_that_cannot_start_is_dropped_and_the_next_runs():
 
 
 def test_watchers_are_notified_in_order_of_adding_before_the_owner():
-    manual = Manual()
+    manual = ManualProposer()
     order: list[str] = []
 
     class Named:
@@ -199,13 +199,13 @@ def test_watchers_are_notified_in_order_of_adding_before_the_owner():
 
 
 def test_a_write_queued_by_a_watcher_runs_when_all_watchers_were_notified():
-    manual = Manual()
+    manual = ManualProposer()
     order: list[str] = []
 
     class Eager:
         def on_changes(self, changes, index):
             order.append("eager")
-            manual.store.update(Do(lambda tx: order.append("write")))
+            manual.store.update(FunctionWrite(lambda tx: order.append("write")))
 
     class Slow:
         def on_changes(self, changes, index):
@@ -218,12 +218,12 @@ def test_a_write_queued_by_a_watcher_runs_when_all_watchers_were_notified():
 
 
 def test_watchers_get_created_updated_and_deleted_with_the_old_object():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     told = Told()
     manual.store.watch(told)
     run(manual, creating(task("t")))
-    run(manual, Do(lambda tx: tx.update(replace(tx.get(Task, "t"), node_id="n"))))
-    run(manual, Do(lambda tx: tx.delete(Task, "t")))
+    run(manual, FunctionWrite(lambda tx: tx.update(replace(tx.get(Task, "t"), node_id="n"))))
+    run(manual, FunctionWrite(lambda tx: tx.delete(Task, "t")))
     created, updated, deleted = (changes[0] for _, changes in told.changes)
     assert isinstance(created, Created)
     assert isinstance(updated, Updated)
@@ -234,7 +234,7 @@ def test_watchers_get_created_updated_and_deleted_with_the_old_object():
 
 
 def test_an_empty_entry_moves_the_index_and_notifies_nobody():
-    manual = Manual()
+    manual = ManualProposer()
     told = Told()
     manual.store.watch(told)
     manual.store.apply((), 11)
@@ -244,11 +244,11 @@ def test_an_empty_entry_moves_the_index_and_notifies_nobody():
 
 
 def test_mgr20_metadata_is_the_commit_index_at_the_start_and_the_leaders_clock():
-    manual = Manual()
+    manual = ManualProposer()
     run(manual, creating(service("a"), service("b")))
     manual.wall = 2000
     manual.commit()
-    run(manual, Do(lambda tx: tx.update(tx.get(Service, "a"))))
+    run(manual, FunctionWrite(lambda tx: tx.update(tx.get(Service, "a"))))
     manual.commit()
     a, b = manual.store.find(Service)
     assert b.meta == Meta(10, 1000, 1000)
@@ -256,11 +256,11 @@ def test_mgr20_metadata_is_the_commit_index_at_the_start_and_the_leaders_clock()
 
 
 def test_mgr19_an_update_with_a_stale_version_is_refused():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     run(manual, creating(service("a")))
     stale = manual.store.get(Service, "a")
-    run(manual, Do(lambda tx: tx.update(stale)))
-    write = run(manual, Do(lambda tx: tx.update(stale)))
+    run(manual, FunctionWrite(lambda tx: tx.update(stale)))
+    write = run(manual, FunctionWrite(lambda tx: tx.update(stale)))
     assert isinstance(write.outcomes[0].error, SequenceConflict)
     assert write.outcomes[0].error.message == "update out of sequence"
 
@@ -280,27 +280,27 @@ def test_mgr19_an_update_with_a_stale_version_is_refused():
     ],
 )
 def test_transactions_refuse_with_the_stores_texts(function, error, text):
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     run(manual, creating(service("a"), Cluster("c", ClusterSpec())))
-    outcome = run(manual, Do(function)).outcomes[0]
+    outcome = run(manual, FunctionWrite(function)).outcomes[0]
     assert type(outcome.error) is error
     assert text in outcome.error.message
 
 
 def test_a_name_is_free_again_within_the_transaction_that_removes_its_owner():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     run(manual, creating(service("a", "web")))
 
     def swap(tx):
         tx.delete(Service, "a")
         tx.create(service("b", "WEB"))
 
-    assert run(manual, Do(swap)).outcomes[0].error is None
+    assert run(manual, FunctionWrite(swap)).outcomes[0].error is None
     assert [s.id for s in manual.store.find(Service, by_name("web"))] == ["b"]
 
 
 def test_names_are_not_unique_among_nodes():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     nodes = [
         Node(id, NodeSpec(name=id), description=NodeDescription("Host")) for id in ("n1", "n2")
     ]
@@ -309,7 +309,7 @@ def test_names_are_not_unique_among_nodes():
 
 
 def test_every_selector_finds_by_its_index():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     items = [
         task("t3", slot=1, node_id="n1", state=TaskState.RUNNING),
         task("t1", slot=1, node_id="n2"),
@@ -330,21 +330,21 @@ def test_every_selector_finds_by_its_index():
 
 
 def test_an_index_follows_the_changes_before_and_after_its_first_query():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     first, second = (Service(id, ServiceSpec(id, SPEC, Global())) for id in "ab")
     run(manual, creating(first, service("replicated")))
     assert [found.id for found in manual.store.find(Service, by_mode(Global))] == ["a"]
     run(manual, creating(second))
-    manual.store.update(Do(lambda tx: tx.delete(Service, "a")))
+    manual.store.update(FunctionWrite(lambda tx: tx.delete(Service, "a")))
     assert [found.id for found in manual.store.find(Service, by_mode(Global))] == ["b"]
 
 
 def test_a_capture_stays_as_it_was():
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     run(manual, creating(service("a")))
     index, captured = manual.store.capture()
     run(manual, creating(service("b")))
-    run(manual, Do(lambda tx: tx.delete(Service, "a")))
+    run(manual, FunctionWrite(lambda tx: tx.delete(Service, "a")))
     assert index == 11
     assert [list(rows) for rows in captured if rows] == [["a"]]
     assert [s.id for s in manual.store.find(Service)] == ["b"]
@@ -353,7 +353,7 @@ def test_a_capture_stays_as_it_was():
 
 def test_mgr20_a_restored_state_replaces_the_tables_and_watchers_get_the_differences():
     kept, changed, gone, new = (service(name) for name in "abcd")
-    store = Manual().store
+    store = ManualProposer().store
     store.apply([Put(kept), Put(changed), Put(gone)], 1)
     told: list[object] = []
 

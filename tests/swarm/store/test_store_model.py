@@ -47,7 +47,7 @@ from simswarm.swarm.store import (
     by_state,
     tables,
 )
-from tests.swarm.store.proposers import Do, Manual
+from tests.swarm.store.proposers import FunctionWrite, ManualProposer
 
 IDS = ["a", "b", "c", "d"]
 NAMES = ["web", "Web", "api"]
@@ -215,7 +215,7 @@ def expected_changes(before: Model, after: Model, log: list) -> list:
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(transactions, min_size=1, max_size=12), st.lists(selectors, max_size=6))
 def test_a_store_agrees_with_the_naive_model(script, questions):
-    manual, follower, model = Manual(), Manual(leads=False), Model()
+    manual, follower, model = ManualProposer(), ManualProposer(leads=False), Model()
     collector = Collector()
     manual.store.watch(collector)
     for number, transaction in enumerate(script):
@@ -236,7 +236,7 @@ def test_a_store_agrees_with_the_naive_model(script, questions):
                 for selector in (None, *questions):
                     assert tx.find(kind, selector) == attempt.find(kind, selector)
 
-        write = Do(body)
+        write = FunctionWrite(body)
         manual.store.update(write, write)
         if failure is not None:
             assert type(write.outcomes[0].error) is failure
@@ -259,11 +259,13 @@ def test_a_store_agrees_with_the_naive_model(script, questions):
 
 def test_the_model_notices_a_broken_index(monkeypatch):
     """The comparison bites: an index that forgets to move a task is found."""
-    manual = Manual(immediate=True)
+    manual = ManualProposer(immediate=True)
     task = Task("t", SPEC, "s", "web", TaskStatus(TaskState.NEW), TaskState.RUNNING, 1)
-    manual.store.update(Do(lambda tx: tx.create(task)))
+    manual.store.update(FunctionWrite(lambda tx: tx.create(task)))
     monkeypatch.setitem(tables.INDEXES[Task], "node", lambda task: "")
-    manual.store.update(Do(lambda tx: tx.update(replace(tx.get(Task, "t"), node_id="n"))))
+    manual.store.update(
+        FunctionWrite(lambda tx: tx.update(replace(tx.get(Task, "t"), node_id="n")))
+    )
     assert manual.store.find(Task, by_node("n")) == []
     monkeypatch.undo()
     with pytest.raises(AssertionError):

@@ -22,7 +22,7 @@ _PLAIN: dict[Any, st.SearchStrategy[Any]] = {
 
 @cache
 def values(kind: Any) -> st.SearchStrategy[Any]:
-    """Values of a type: a plain one, an enum, a tuple, a union, or a `Value` class."""
+    """Return a strategy for a primitive type, an enum, a tuple, a union or a `Value` class."""
     if kind in _PLAIN:
         return _PLAIN[kind]
     origin, arguments = get_origin(kind), get_args(kind)
@@ -38,15 +38,15 @@ def values(kind: Any) -> st.SearchStrategy[Any]:
         return st.sampled_from(list(kind))
     assert issubclass(kind, msgspec.Struct), kind
     fields = msgspec.structs.fields(kind)
-    return st.builds(kind, **{field.name: st.deferred(_later(field.type)) for field in fields})
+    return st.builds(kind, **{field.name: st.deferred(_defer(field.type)) for field in fields})
 
 
-def _later(kind: Any) -> Any:
+def _defer(kind: Any) -> Any:
     return lambda: values(kind)
 
 
 def members(union: Any) -> list[type]:
-    """All classes of a union of unions, in order."""
+    """Return all classes of a possibly nested union, in order."""
     found: list[type] = []
     for member in get_args(union):
         found.extend(members(member) if get_args(member) else [member])

@@ -40,7 +40,7 @@ EPOCH = 7
 START = 1_000_000 * MILLISECOND
 
 
-class Committer:
+class FakeProposer:
     """A proposer that commits at once, or holds proposals until `release`."""
 
     def __init__(self) -> None:
@@ -80,8 +80,8 @@ class Committer:
         self.store.finish()
 
 
-class Seed(Value, frozen=True):
-    """A write that puts objects, whether they exist or not."""
+class PutObjects(Value, frozen=True):
+    """A write that creates or replaces objects."""
 
     items: tuple[Node | Task | Cluster, ...]
 
@@ -98,7 +98,7 @@ class Seed(Value, frozen=True):
                 tx.update(replace(item, meta=stored.meta))
 
 
-class Delete(Value, frozen=True):
+class DeleteObject(Value, frozen=True):
     """A write that deletes an object."""
 
     kind: str
@@ -112,16 +112,16 @@ class Delete(Value, frozen=True):
         tx.delete({"Node": Node, "Task": Task}[self.kind], self.id)
 
 
-class Bench:
-    """The dispatcher, its store, and the world as far as it needs one."""
+class DispatcherHarness:
+    """A dispatcher with its store, a manual clock and a record of its effects."""
 
     def __init__(self, *items: Node | Task | Cluster, seed: int = 1, start: bool = True) -> None:
         self.out = Outbox(codec.encode, Now(START, START))
-        self.committer = Committer()
-        self.store = Store(self.committer, self.clock)
-        self.committer.store = self.store
+        self.proposer = FakeProposer()
+        self.store = Store(self.proposer, self.clock)
+        self.proposer.store = self.store
         self.managers: tuple[tuple[str, int], ...] = (("m1", 10), ("m2", 10))
-        self.ways: dict[str, str] = {}
+        self.routes: dict[str, str] = {}
         self.sent: list[tuple[str, Value]] = []
         self.timers: dict[str, int] = {}
         self.commands: dict[int, EngineCommand] = {}
@@ -140,15 +140,15 @@ class Bench:
         return self.managers
 
     def put(self, *items: Node | Task | Cluster) -> None:
-        self.store.update(Seed(items))
+        self.store.update(PutObjects(items))
         self.drain()
 
     def delete(self, kind: str, id: str) -> None:
-        self.store.update(Delete(kind, id))
+        self.store.update(DeleteObject(kind, id))
         self.drain()
 
     def lose_leadership(self, error: SimswarmError) -> None:
-        self.committer.leading = False
+        self.proposer.leading = False
         self.store.unwatch(self.dispatcher)
         self.dispatcher.stop()
         self.store.refuse(error)
@@ -195,7 +195,7 @@ class Bench:
         ]
 
     def run(self, span: int) -> None:
-        """Let time pass and fire what comes due, in order."""
+        """Advance the clock by `span` nanoseconds, and fire the due timers in order."""
         end = self.out.now.mono + span
         while self.timers:
             name, at = min(self.timers.items(), key=lambda item: (item[1], item[0]))
@@ -209,14 +209,14 @@ class Bench:
 
     def register(self, name: str, session_id: str = "", via: str = "") -> str:
         """Open a session and return its id."""
-        self.ways[name] = via
-        self.receive(name, OpenSession(f"id-{name}", session_id, describe(name)), via)
+        self.routes[name] = via
+        self.receive(name, OpenSession(f"id-{name}", session_id, build_description(name)), via)
         self.run(100 * MILLISECOND)
         return self.take(SessionMessage, name)[-1].session_id
 
-    def beat(self, name: str, session_id: str) -> None:
-        """As agents do: the way that the session was opened by."""
-        self.receive(name, Heartbeat(f"id-{name}", session_id), self.ways.get(name, ""))
+    def send_heartbeat(self, name: str, session_id: str) -> None:
+        """Send a heartbeat on the route that opened the session, as an agent does."""
+        self.receive(name, Heartbeat(f"id-{name}", session_id), self.routes.get(name, ""))
 
     def open_assignments(self, name: str, session_id: str, via: str = "") -> None:
         self.receive(name, OpenAssignments(f"id-{name}", session_id), via)
@@ -232,15 +232,15 @@ class Bench:
         return task
 
 
-def describe(name: str) -> NodeDescription:
+def build_description(name: str) -> NodeDescription:
     return NodeDescription(hostname=name)
 
 
-def a_node(name: str, **fields) -> Node:
-    return Node(f"id-{name}", NodeSpec(name=name), description=describe(name), **fields)
+def build_node(name: str, **fields) -> Node:
+    return Node(f"id-{name}", NodeSpec(name=name), description=build_description(name), **fields)
 
 
-def a_task(id: str, node: str, state: TaskState = TaskState.ASSIGNED, **fields) -> Task:
+def build_task(id: str, node: str, state: TaskState = TaskState.ASSIGNED, **fields) -> Task:
     fields.setdefault("desired_state", TaskState.RUNNING)
     return Task(
         id=id,
@@ -254,12 +254,12 @@ def a_task(id: str, node: str, state: TaskState = TaskState.ASSIGNED, **fields) 
     )
 
 
-def a_cluster(period: int) -> Cluster:
+def build_cluster(period: int) -> Cluster:
     return Cluster("c1", ClusterSpec(dispatcher_heartbeat=period))
 
 
-def a_user(id, state, *secrets, configs=()):
-    task = a_task(id, "w1", state)
+def build_task_with_secrets(id, state, *secrets, configs=()):
+    task = build_task(id, "w1", state)
     container = replace(
         task.spec.container,
         secrets=tuple(Reference(secret, f"n{secret}", secret) for secret in secrets),

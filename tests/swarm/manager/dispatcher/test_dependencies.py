@@ -18,7 +18,11 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseSecretOrConfig,
     RemoveTask,
 )
-from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_user
+from tests.swarm.manager.dispatcher.harness import (
+    DispatcherHarness,
+    build_node,
+    build_task_with_secrets,
+)
 
 SECRETS = {id: Secret(id, SecretOrConfigSpec(f"n{id}", b"x")) for id in ("s1", "s2", "s3")}
 
@@ -33,7 +37,7 @@ def a_stream(*more):
 def test_dis09_secrets_and_configs_come_before_the_task_that_needs_them():
     config = Config("c1", SecretOrConfigSpec("nc1", b"y"))
     stream = a_stream(config)
-    task = a_user("t1", TaskState.ASSIGNED, "s1", configs=("c1",))
+    task = build_task_with_secrets("t1", TaskState.ASSIGNED, "s1", configs=("c1",))
     assert stream.put(task)
     assert stream.build_message().changes == (
         AssignSecretOrConfig(SECRETS["s1"]),
@@ -44,26 +48,26 @@ def test_dis09_secrets_and_configs_come_before_the_task_that_needs_them():
 
 def test_a_missing_secret_is_left_out():
     stream = a_stream()
-    task = a_user("t1", TaskState.ASSIGNED, "nosuch")
+    task = build_task_with_secrets("t1", TaskState.ASSIGNED, "nosuch")
     stream.put(task)
     assert stream.build_message().changes == (AssignTask(task),)
 
 
 def test_dis11_a_secret_is_removed_when_its_last_task_ends():
     stream = a_stream()
-    stream.put(a_user("t1", TaskState.RUNNING, "s1"))
-    stream.put(a_user("t2", TaskState.RUNNING, "s1"))
+    stream.put(build_task_with_secrets("t1", TaskState.RUNNING, "s1"))
+    stream.put(build_task_with_secrets("t2", TaskState.RUNNING, "s1"))
     stream.build_message()
-    assert not stream.put(a_user("t1", TaskState.FAILED, "s1"))
-    assert stream.put(a_user("t2", TaskState.FAILED, "s1"))
+    assert not stream.put(build_task_with_secrets("t1", TaskState.FAILED, "s1"))
+    assert stream.put(build_task_with_secrets("t2", TaskState.FAILED, "s1"))
     assert stream.build_message().changes == (ReleaseSecretOrConfig("secret", "s1"),)
 
 
 def test_dis10_a_further_task_brings_only_what_was_not_sent_before():
     stream = a_stream()
-    stream.put(a_user("t1", TaskState.ASSIGNED, "s1"))
+    stream.put(build_task_with_secrets("t1", TaskState.ASSIGNED, "s1"))
     stream.build_message()
-    second = a_user("t2", TaskState.ASSIGNED, "s1", "s2")
+    second = build_task_with_secrets("t2", TaskState.ASSIGNED, "s1", "s2")
     stream.put(second)
     assert stream.build_message().changes == (
         AssignSecretOrConfig(SECRETS["s2"]),
@@ -73,15 +77,17 @@ def test_dis10_a_further_task_brings_only_what_was_not_sent_before():
 
 def test_dis11_a_secret_that_is_changed_or_deleted_is_not_sent_again():
     secret = SECRETS["s1"]
-    bench = Bench(a_node("w1"), secret, a_user("t1", TaskState.RUNNING, "s1"))
-    session = bench.register("w1")
-    bench.open_assignments("w1", session)
-    bench.take()
-    bench.put(replace(secret, spec=replace(secret.spec, labels=(("a", "b"),))))
-    bench.store.update(Gone("s1"))
-    bench.drain()
-    bench.run(SECOND)
-    assert bench.take(Assignments) == []
+    harness = DispatcherHarness(
+        build_node("w1"), secret, build_task_with_secrets("t1", TaskState.RUNNING, "s1")
+    )
+    session = harness.register("w1")
+    harness.open_assignments("w1", session)
+    harness.take()
+    harness.put(replace(secret, spec=replace(secret.spec, labels=(("a", "b"),))))
+    harness.store.update(Gone("s1"))
+    harness.drain()
+    harness.run(SECOND)
+    assert harness.take(Assignments) == []
 
 
 class Gone(Value, frozen=True):
@@ -99,7 +105,7 @@ class Gone(Value, frozen=True):
 
 def test_dis09_a_finished_task_brings_no_dependencies():
     stream = a_stream()
-    task = a_user("t1", TaskState.FAILED, "s1")
+    task = build_task_with_secrets("t1", TaskState.FAILED, "s1")
     stream.put(task)
     assert stream.build_message().changes == (AssignTask(task),)
 
@@ -130,7 +136,7 @@ def test_after_every_message_a_node_has_the_dependencies_of_its_live_tasks(steps
                 stream.remove(id)
         elif store.get(id, TaskState.NEW) <= state:
             store[id] = state
-            stream.put(a_user(id, state, *wants[id]))
+            stream.put(build_task_with_secrets(id, state, *wants[id]))
         if not send:
             continue
         for change in stream.build_message().changes:

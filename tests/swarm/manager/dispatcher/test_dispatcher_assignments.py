@@ -17,16 +17,16 @@ from simswarm.swarm.wire.dispatcher import (
     RemoveTask,
     SessionRefused,
 )
-from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_task
+from tests.swarm.manager.dispatcher.harness import DispatcherHarness, build_node, build_task
 
 BATCH = 100 * MILLISECOND
 
 
-def opened(*tasks) -> tuple[Bench, str]:
-    bench = Bench(a_node("w1"), *tasks)
-    session = bench.register("w1")
-    bench.open_assignments("w1", session)
-    return bench, session
+def opened(*tasks) -> tuple[DispatcherHarness, str]:
+    harness = DispatcherHarness(build_node("w1"), *tasks)
+    session = harness.register("w1")
+    harness.open_assignments("w1", session)
+    return harness, session
 
 
 def ids(message: Assignments) -> list[str]:
@@ -34,15 +34,15 @@ def ids(message: Assignments) -> list[str]:
 
 
 def test_dis08_assignments_without_a_session_are_refused():
-    bench = Bench(a_node("w1"))
-    bench.open_assignments("w1", "")
-    assert [m.code for m in bench.take(SessionRefused)] == ["invalid argument"]
+    harness = DispatcherHarness(build_node("w1"))
+    harness.open_assignments("w1", "")
+    assert [m.code for m in harness.take(SessionRefused)] == ["invalid argument"]
 
 
 def test_dis09_first_message_is_complete_and_holds_tasks_from_assigned_on():
     states = (TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.FAILED)
-    bench, session = opened(*(a_task(f"t{n}", "w1", s) for n, s in enumerate(states)))
-    (message,) = bench.take(Assignments)
+    harness, session = opened(*(build_task(f"t{n}", "w1", s) for n, s in enumerate(states)))
+    (message,) = harness.take(Assignments)
     assert (message.kind, message.applies_to, message.results_in) == (
         AssignmentsKind.COMPLETE,
         "",
@@ -53,21 +53,23 @@ def test_dis09_first_message_is_complete_and_holds_tasks_from_assigned_on():
 
 
 def test_node_without_tasks_gets_an_empty_complete_set():
-    bench, _ = opened()
-    (message,) = bench.take(Assignments)
+    harness, _ = opened()
+    (message,) = harness.take(Assignments)
     assert message.changes == ()
 
 
 def test_dis13_change_is_sent_100_ms_after_the_latest_of_a_burst():
-    bench, _ = opened(a_task("t1", "w1", TaskState.PENDING), a_task("t2", "w1", TaskState.PENDING))
-    bench.take()
-    bench.put(a_task("t1", "w1"))
-    bench.run(60 * MILLISECOND)
-    bench.put(a_task("t2", "w1"))
-    bench.run(BATCH - 1)
-    assert bench.take(Assignments) == []
-    bench.run(1)
-    (message,) = bench.take(Assignments)
+    harness, _ = opened(
+        build_task("t1", "w1", TaskState.PENDING), build_task("t2", "w1", TaskState.PENDING)
+    )
+    harness.take()
+    harness.put(build_task("t1", "w1"))
+    harness.run(60 * MILLISECOND)
+    harness.put(build_task("t2", "w1"))
+    harness.run(BATCH - 1)
+    assert harness.take(Assignments) == []
+    harness.run(1)
+    (message,) = harness.take(Assignments)
     assert (message.kind, message.applies_to, message.results_in) == (
         AssignmentsKind.INCREMENTAL,
         "1",
@@ -77,68 +79,68 @@ def test_dis13_change_is_sent_100_ms_after_the_latest_of_a_burst():
 
 
 def test_hundred_changes_are_sent_at_once():
-    tasks = [a_task(f"t{n:03}", "w1", TaskState.PENDING) for n in range(150)]
-    bench, _ = opened(*tasks)
-    bench.take()
+    tasks = [build_task(f"t{n:03}", "w1", TaskState.PENDING) for n in range(150)]
+    harness, _ = opened(*tasks)
+    harness.take()
     assigned = [replace(task, status=TaskStatus(TaskState.ASSIGNED)) for task in tasks]
-    bench.put(*assigned)
-    assert [len(m.changes) for m in bench.take(Assignments)] == [100]
-    bench.run(BATCH)
-    assert [len(m.changes) for m in bench.take(Assignments)] == [50]
+    harness.put(*assigned)
+    assert [len(m.changes) for m in harness.take(Assignments)] == [100]
+    harness.run(BATCH)
+    assert [len(m.changes) for m in harness.take(Assignments)] == [50]
 
 
 def test_dis12_status_that_the_agent_reported_is_not_sent_back():
-    bench, _ = opened(a_task("t1", "w1"))
-    bench.take()
+    harness, _ = opened(build_task("t1", "w1"))
+    harness.take()
     for state in (TaskState.ACCEPTED, TaskState.RUNNING, TaskState.FAILED):
-        bench.put(a_task("t1", "w1", state))
-    bench.run(BATCH)
-    assert bench.take(Assignments) == []
+        harness.put(build_task("t1", "w1", state))
+    harness.run(BATCH)
+    assert harness.take(Assignments) == []
 
 
 def test_desired_state_is_sent_whatever_the_state():
-    bench, _ = opened(a_task("t1", "w1", TaskState.RUNNING))
-    bench.take()
-    bench.put(a_task("t1", "w1", TaskState.RUNNING, desired_state=TaskState.SHUTDOWN))
-    bench.run(BATCH)
-    (message,) = bench.take(Assignments)
+    harness, _ = opened(build_task("t1", "w1", TaskState.RUNNING))
+    harness.take()
+    harness.put(build_task("t1", "w1", TaskState.RUNNING, desired_state=TaskState.SHUTDOWN))
+    harness.run(BATCH)
+    (message,) = harness.take(Assignments)
     assert message.changes[0].task.desired_state == TaskState.SHUTDOWN
 
 
 def test_dis13_added_and_removed_in_one_batch_is_only_a_removal():
-    bench, _ = opened(a_task("t1", "w1", TaskState.PENDING))
-    bench.take()
-    bench.put(a_task("t1", "w1"))
-    bench.delete("Task", "t1")
-    bench.run(BATCH)
-    (message,) = bench.take(Assignments)
+    harness, _ = opened(build_task("t1", "w1", TaskState.PENDING))
+    harness.take()
+    harness.put(build_task("t1", "w1"))
+    harness.delete("Task", "t1")
+    harness.run(BATCH)
+    (message,) = harness.take(Assignments)
     assert message.changes == (RemoveTask("t1"),)
 
 
 def test_task_that_was_never_sent_is_not_removed():
-    bench, _ = opened(a_task("t1", "w1", TaskState.PENDING))
-    bench.take()
-    bench.delete("Task", "t1")
-    bench.run(BATCH)
-    assert bench.take(Assignments) == []
+    harness, _ = opened(build_task("t1", "w1", TaskState.PENDING))
+    harness.take()
+    harness.delete("Task", "t1")
+    harness.run(BATCH)
+    assert harness.take(Assignments) == []
 
 
 def test_tasks_of_other_nodes_are_not_sent():
-    bench, _ = opened(a_task("t1", "w2", TaskState.PENDING))
-    bench.take()
-    bench.put(a_task("t1", "w2"))
-    bench.run(BATCH)
-    assert bench.take(Assignments) == []
+    harness, _ = opened(build_task("t1", "w2", TaskState.PENDING))
+    harness.take()
+    harness.put(build_task("t1", "w2"))
+    harness.run(BATCH)
+    assert harness.take(Assignments) == []
 
 
 def test_opening_again_starts_from_a_complete_set():
-    bench, session = opened(a_task("t1", "w1"))
-    bench.put(a_task("t1", "w1", desired_state=TaskState.SHUTDOWN))
-    bench.open_assignments("w1", session)
-    complete = bench.take(Assignments)[-1]
+    harness, session = opened(build_task("t1", "w1"))
+    harness.put(build_task("t1", "w1", desired_state=TaskState.SHUTDOWN))
+    harness.open_assignments("w1", session)
+    complete = harness.take(Assignments)[-1]
     assert (complete.kind, complete.results_in) == (AssignmentsKind.COMPLETE, "1")
-    bench.run(BATCH)
-    assert bench.take(Assignments) == []
+    harness.run(BATCH)
+    assert harness.take(Assignments) == []
 
 
 @given(
@@ -165,7 +167,7 @@ def test_agent_that_applies_every_message_matches_the_store(steps):
                 del store[id]
                 stream.remove(id)
         elif old is None or old.status.state <= state:
-            store[id] = a_task(id, "w1", state, desired_state=desired)
+            store[id] = build_task(id, "w1", state, desired_state=desired)
             stream.put(store[id])
         stream.check_invariants()
         if send and (stream.modifications or not expected):
@@ -191,11 +193,11 @@ def test_agent_that_applies_every_message_matches_the_store(steps):
 
 
 def test_an_old_request_for_the_same_session_that_comes_last_ends_no_assignments():
-    waiting = a_task("t1", "w1", TaskState.PENDING)
-    bench, session = opened(waiting)
-    bench.take(Assignments)
-    bench.register("w1", session)
-    bench.put(replace(waiting, status=TaskStatus(TaskState.ASSIGNED)))
-    bench.run(BATCH)
-    (message,) = bench.take(Assignments)
+    waiting = build_task("t1", "w1", TaskState.PENDING)
+    harness, session = opened(waiting)
+    harness.take(Assignments)
+    harness.register("w1", session)
+    harness.put(replace(waiting, status=TaskStatus(TaskState.ASSIGNED)))
+    harness.run(BATCH)
+    (message,) = harness.take(Assignments)
     assert (message.kind, ids(message)) == (AssignmentsKind.INCREMENTAL, ["t1"])

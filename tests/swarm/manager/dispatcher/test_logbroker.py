@@ -24,7 +24,12 @@ from simswarm.swarm.wire.logs import (
     Subscription,
     Unsubscribe,
 )
-from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_task, describe
+from tests.swarm.manager.dispatcher.harness import (
+    DispatcherHarness,
+    build_description,
+    build_node,
+    build_task,
+)
 
 WEB = LogSelector(services=("svc",))
 FOLLOW = LogOptions(follow=True)
@@ -32,11 +37,11 @@ READER = CallerRef(1)
 HELLO = (LogLine(5, "hello"),)
 
 
-class Swarm(Bench):
+class Swarm(DispatcherHarness):
     """A dispatcher whose nodes w1, w2 and w3 have sessions, and a client that reads."""
 
     def __init__(self, *tasks) -> None:
-        super().__init__(*[a_node(name) for name in ("w1", "w2", "w3")], *tasks)
+        super().__init__(*[build_node(name) for name in ("w1", "w2", "w3")], *tasks)
         self.sessions = {name: self.register(name) for name in ("w1", "w2", "w3")}
         self.read: list[Result] = []
         self.end: Result | None = None
@@ -73,7 +78,7 @@ class Swarm(Bench):
 
 
 def running(id: str, node: str):
-    return a_task(id, node, TaskState.RUNNING)
+    return build_task(id, node, TaskState.RUNNING)
 
 
 def test_agt11_only_nodes_with_tasks_of_the_service_are_asked_for_logs():
@@ -101,13 +106,13 @@ def test_agt11_logs_end_when_every_node_has_finished():
 
 
 def test_logs_without_matching_tasks_end_at_once():
-    swarm = Swarm(a_task("t1", "w1", TaskState.STARTING))
+    swarm = Swarm(build_task("t1", "w1", TaskState.STARTING))
     assert swarm.subscribe() == {}
     assert swarm.end == LogsEnded()
 
 
 def test_agt11_a_task_without_a_node_is_named_at_the_end():
-    swarm = Swarm(a_task("t1", "", TaskState.PENDING))
+    swarm = Swarm(build_task("t1", "", TaskState.PENDING))
     swarm.subscribe(LogSelector(tasks=("t1",)))
     assert isinstance(swarm.end, CallFailed)
     assert swarm.end.message == (
@@ -117,7 +122,7 @@ def test_agt11_a_task_without_a_node_is_named_at_the_end():
 
 
 def test_agt11_absent_or_departing_nodes_are_named_at_the_end():
-    swarm = Swarm(a_node("w4"), running("t1", "w1"), running("t2", "w4"))
+    swarm = Swarm(build_node("w4"), running("t1", "w1"), running("t2", "w4"))
     id = swarm.subscribe()["w1"].id
     swarm.publish("w1", id, "t1", HELLO)
     swarm.dispatcher.on_peer_lost("w1")
@@ -128,11 +133,11 @@ def test_agt11_absent_or_departing_nodes_are_named_at_the_end():
 
 
 def test_agt11_a_node_that_gets_a_followed_task_later_is_subscribed_then():
-    swarm = Swarm(running("t1", "w1"), a_task("t2", "", TaskState.PENDING))
+    swarm = Swarm(running("t1", "w1"), build_task("t2", "", TaskState.PENDING))
     id = swarm.subscribe(options=FOLLOW)["w1"].id
-    swarm.put(a_task("t2", "w2"))
+    swarm.put(build_task("t2", "w2"))
     assert swarm.asked()["w2"].id == id
-    swarm.put(a_task("t3", "w2"))
+    swarm.put(build_task("t3", "w2"))
     assert swarm.asked() == {}, "asked once for all its tasks"
     swarm.publish("w1", id)
     assert swarm.end is None, "following never ends by itself"
@@ -156,7 +161,7 @@ def test_a_returning_node_is_asked_for_the_lines_since_it_left():
     swarm.publish("w1", id, "t1", HELLO)
     swarm.dispatcher.on_peer_lost("w1")
     swarm.run(SECOND)
-    swarm.receive("w1", OpenSession("id-w1", "", describe("w1")))
+    swarm.receive("w1", OpenSession("id-w1", "", build_description("w1")))
     swarm.run(SECOND)
     again = swarm.asked()["w1"]
     assert again.options == LogOptions(follow=True, tail=None, since=HELLO[-1].at + 1)

@@ -15,24 +15,28 @@ from simswarm.swarm.wire.dispatcher import (
     AssignTask,
     ReleaseSecretOrConfig,
 )
-from tests.swarm.manager.dispatcher.harness import Bench, a_node, a_user
+from tests.swarm.manager.dispatcher.harness import (
+    DispatcherHarness,
+    build_node,
+    build_task_with_secrets,
+)
 
 PENDING, ASSIGNED, FAILED = TaskState.PENDING, TaskState.ASSIGNED, TaskState.FAILED
 STORED = Secret("s0", SecretOrConfigSpec("stored", b"x"))
 PROVIDED = Secret("s1", SecretOrConfigSpec("pw", driver="vault"))
 
 
-def opened(*tasks) -> Bench:
-    bench = Bench(a_node("w1"), STORED, PROVIDED, *tasks)
-    bench.open_assignments("w1", bench.register("w1"))
-    return bench
+def opened(*tasks) -> DispatcherHarness:
+    harness = DispatcherHarness(build_node("w1"), STORED, PROVIDED, *tasks)
+    harness.open_assignments("w1", harness.register("w1"))
+    return harness
 
 
-def answer(bench: Bench, outcome: EngineOutcome) -> CallSecretDriver:
-    id = min(bench.commands)
-    command = bench.commands.pop(id)
-    bench.dispatcher.on_result(id, outcome)
-    bench.drain()
+def answer(harness: DispatcherHarness, outcome: EngineOutcome) -> CallSecretDriver:
+    id = min(harness.commands)
+    command = harness.commands.pop(id)
+    harness.dispatcher.on_result(id, outcome)
+    harness.drain()
     return command
 
 
@@ -40,11 +44,11 @@ def provided(data: bytes = b"horse", *, reusable: bool = True) -> Done:
     return Done(provided=SecretPayload(data, reusable))
 
 
-def sent(bench: Bench) -> list[str]:
+def sent(harness: DispatcherHarness) -> list[str]:
     """Ids of secrets with their payload, of tasks, and (-) of secrets taken back."""
-    bench.run(SECOND)
+    harness.run(SECOND)
     found = []
-    for message in bench.take(Assignments):
+    for message in harness.take(Assignments):
         for change in message.changes:
             match change:
                 case AssignSecretOrConfig(item):
@@ -57,59 +61,63 @@ def sent(bench: Bench) -> list[str]:
 
 
 def test_dis14_a_driver_is_asked_when_its_secret_is_to_be_sent():
-    bench = opened(a_user("t1", ASSIGNED, "s0", "s1"))
-    assert sent(bench) == [], "not even the complete set"
-    assert answer(bench, provided()) == CallSecretDriver("vault", "pw", "web", "web.1.t1")
-    assert sent(bench) == ["s0=x", "s1=horse", "t1"]
+    harness = opened(build_task_with_secrets("t1", ASSIGNED, "s0", "s1"))
+    assert sent(harness) == [], "not even the complete set"
+    assert answer(harness, provided()) == CallSecretDriver("vault", "pw", "web", "web.1.t1")
+    assert sent(harness) == ["s0=x", "s1=horse", "t1"]
 
 
 def test_dis14_a_driver_is_asked_for_every_task():
-    bench = opened(a_user("t1", ASSIGNED, "s1"), a_user("t2", PENDING, "s1"))
-    answer(bench, provided())
-    bench.put(a_user("t2", ASSIGNED, "s1"))
-    assert sent(bench) == ["s1=horse", "t1"]
-    answer(bench, provided(b"battery"))
-    assert sent(bench) == ["s1=battery", "t2"]
+    harness = opened(
+        build_task_with_secrets("t1", ASSIGNED, "s1"), build_task_with_secrets("t2", PENDING, "s1")
+    )
+    answer(harness, provided())
+    harness.put(build_task_with_secrets("t2", ASSIGNED, "s1"))
+    assert sent(harness) == ["s1=horse", "t1"]
+    answer(harness, provided(b"battery"))
+    assert sent(harness) == ["s1=battery", "t2"]
 
 
 def test_dis14_a_do_not_reuse_payload_belongs_to_one_task():
-    bench = opened(a_user("t1", ASSIGNED, "s1"), a_user("t2", ASSIGNED, "s1"))
-    answer(bench, provided(b"a", reusable=False))
-    assert sent(bench) == []
-    answer(bench, provided(b"b", reusable=False))
-    assert sent(bench) == ["s1.t1=a", "s1.t2=b", "t1", "t2"]
-    bench.put(a_user("t1", FAILED, "s1"))
-    assert sent(bench) == ["-s1.t1"]
+    harness = opened(
+        build_task_with_secrets("t1", ASSIGNED, "s1"), build_task_with_secrets("t2", ASSIGNED, "s1")
+    )
+    answer(harness, provided(b"a", reusable=False))
+    assert sent(harness) == []
+    answer(harness, provided(b"b", reusable=False))
+    assert sent(harness) == ["s1.t1=a", "s1.t2=b", "t1", "t2"]
+    harness.put(build_task_with_secrets("t1", FAILED, "s1"))
+    assert sent(harness) == ["-s1.t1"]
 
 
 @pytest.mark.parametrize("outcome", [Failed("no"), provided(b""), provided(bytes(500 * 1024))])
 def test_dis14_a_secret_that_the_driver_does_not_provide_is_left_out(outcome):
-    bench = opened(a_user("t1", ASSIGNED, "s1"))
-    answer(bench, outcome)
-    assert sent(bench) == ["t1"]
+    harness = opened(build_task_with_secrets("t1", ASSIGNED, "s1"))
+    answer(harness, outcome)
+    assert sent(harness) == ["t1"]
 
 
 def test_a_task_that_ended_during_the_driver_call_gets_no_secret():
-    bench = opened(a_user("t1", PENDING, "s1"))
-    bench.take()
-    bench.put(a_user("t1", ASSIGNED, "s1"))
-    assert sent(bench) == []
-    bench.put(a_user("t1", FAILED, "s1"))
-    answer(bench, provided())
-    assert "s1=horse" not in sent(bench)
+    harness = opened(build_task_with_secrets("t1", PENDING, "s1"))
+    harness.take()
+    harness.put(build_task_with_secrets("t1", ASSIGNED, "s1"))
+    assert sent(harness) == []
+    harness.put(build_task_with_secrets("t1", FAILED, "s1"))
+    answer(harness, provided())
+    assert "s1=horse" not in sent(harness)
 
 
 def test_a_response_for_an_earlier_session_changes_nothing():
-    bench = opened(a_user("t1", ASSIGNED, "s1"))
-    bench.open_assignments("w1", bench.register("w1"))
-    assert len(bench.commands) == 2
-    answer(bench, provided(b"old"))
-    assert sent(bench) == []
-    answer(bench, provided(b"new"))
-    assert sent(bench) == ["s1=new", "t1"]
+    harness = opened(build_task_with_secrets("t1", ASSIGNED, "s1"))
+    harness.open_assignments("w1", harness.register("w1"))
+    assert len(harness.commands) == 2
+    answer(harness, provided(b"old"))
+    assert sent(harness) == []
+    answer(harness, provided(b"new"))
+    assert sent(harness) == ["s1=new", "t1"]
 
 
 def test_a_former_leader_abandons_its_driver_calls():
-    bench = opened(a_user("t1", ASSIGNED, "s1"))
-    bench.lose_leadership(Unavailable("lost"))
-    assert bench.commands == {}
+    harness = opened(build_task_with_secrets("t1", ASSIGNED, "s1"))
+    harness.lose_leadership(Unavailable("lost"))
+    assert harness.commands == {}

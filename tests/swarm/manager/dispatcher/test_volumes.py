@@ -23,7 +23,7 @@ from simswarm.swarm.wire.dispatcher import (
     ReleaseVolume,
     VolumesReleased,
 )
-from tests.swarm.manager.dispatcher.harness import Bench, a_node
+from tests.swarm.manager.dispatcher.harness import DispatcherHarness, build_node
 
 PENDING, PUBLISHED, TO_RELEASE, RELEASED = PublishState
 SECRET = Secret("s1", SecretOrConfigSpec("key", b"x"))
@@ -37,29 +37,29 @@ def volume(state: PublishState, node: str = "w1", *secrets: str) -> Volume:
     return Volume("v1", spec, info=VolumeInfo("data"), publications=publications)
 
 
-def opened(*items) -> tuple[Bench, str]:
-    bench = Bench(a_node("w1"), SECRET, *items)
-    session = bench.register("w1")
-    bench.open_assignments("w1", session)
-    return bench, session
+def opened(*items) -> tuple[DispatcherHarness, str]:
+    harness = DispatcherHarness(build_node("w1"), SECRET, *items)
+    session = harness.register("w1")
+    harness.open_assignments("w1", session)
+    return harness, session
 
 
-def changes(bench: Bench) -> list:
-    bench.run(SECOND)
-    return [change for message in bench.take(Assignments) for change in message.changes]
+def changes(harness: DispatcherHarness) -> list:
+    harness.run(SECOND)
+    return [change for message in harness.take(Assignments) for change in message.changes]
 
 
 def test_dis15_a_volume_is_sent_once_it_is_published_there():
-    bench, _ = opened(volume(PENDING))
-    assert changes(bench) == []
-    bench.put(volume(PUBLISHED, "w2"))
-    assert changes(bench) == []
-    bench.put(volume(PUBLISHED))
-    assert changes(bench) == [HERE]
-    bench.put(replace(volume(PUBLISHED), pending_delete=True))
-    assert changes(bench) == [], "nothing changes for the node"
-    bench.put(volume(TO_RELEASE))
-    assert changes(bench) == [GOING]
+    harness, _ = opened(volume(PENDING))
+    assert changes(harness) == []
+    harness.put(volume(PUBLISHED, "w2"))
+    assert changes(harness) == []
+    harness.put(volume(PUBLISHED))
+    assert changes(harness) == [HERE]
+    harness.put(replace(volume(PUBLISHED), pending_delete=True))
+    assert changes(harness) == [], "nothing changes for the node"
+    harness.put(volume(TO_RELEASE))
+    assert changes(harness) == [GOING]
 
 
 def test_dis15_a_node_that_comes_back_is_sent_its_volumes_again():
@@ -69,22 +69,22 @@ def test_dis15_a_node_that_comes_back_is_sent_its_volumes_again():
 
 
 def test_dis16_a_volumes_secrets_travel_with_it():
-    bench, _ = opened(volume(PUBLISHED, "w1", "s1"))
-    (secret, sent) = changes(bench)
+    harness, _ = opened(volume(PUBLISHED, "w1", "s1"))
+    (secret, sent) = changes(harness)
     assert isinstance(secret, AssignSecretOrConfig)
     assert (secret.item.id, sent) == ("s1", HERE)
-    bench.put(volume(TO_RELEASE, "w1", "s1"))
-    assert changes(bench) == [GOING], "its plugin may need them until it is let go"
-    bench.put(volume(RELEASED, "w1", "s1"))
-    assert changes(bench) == [ReleaseSecretOrConfig("secret", "s1")]
+    harness.put(volume(TO_RELEASE, "w1", "s1"))
+    assert changes(harness) == [GOING], "its plugin may need them until it is let go"
+    harness.put(volume(RELEASED, "w1", "s1"))
+    assert changes(harness) == [ReleaseSecretOrConfig("secret", "s1")]
 
 
 def test_a_release_by_a_node_is_applied_once():
-    bench, session = opened(volume(TO_RELEASE))
+    harness, session = opened(volume(TO_RELEASE))
     for state, after in ((TO_RELEASE, RELEASED), (PENDING, PENDING)):
-        bench.put(volume(state))
-        bench.receive("w1", VolumesReleased("id-w1", session, ("v1", "gone")))
-        bench.run(SECOND)
-        stored = bench.store.get(Volume, "v1")
+        harness.put(volume(state))
+        harness.receive("w1", VolumesReleased("id-w1", session, ("v1", "gone")))
+        harness.run(SECOND)
+        stored = harness.store.get(Volume, "v1")
         assert stored is not None
         assert stored.publications == (Publication("id-w1", after),)

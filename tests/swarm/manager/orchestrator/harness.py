@@ -31,11 +31,20 @@ from simswarm.swarm.store import Tx, Updated
 from tools.components import bench
 from tools.components.bench import START, cluster
 
-__all__ = ["START", "Bench", "StatesOnlyRise", "cluster", "node", "service", "spec", "task"]
+__all__ = [
+    "START",
+    "ControlLoopHarness",
+    "MonotonicStateChecker",
+    "cluster",
+    "node",
+    "service",
+    "spec",
+    "task",
+]
 
 
-class StatesOnlyRise:
-    """Watches every change: neither a task's state nor its desired state ever goes back."""
+class MonotonicStateChecker:
+    """A store watcher that checks that a task's state and desired state never decrease."""
 
     def on_changes(self, changes: Sequence[object], index: int) -> None:
         for change in changes:
@@ -46,17 +55,17 @@ class StatesOnlyRise:
                 assert old.desired_state <= new.desired_state, f"{old} -> {new}"
 
 
-class Bench(bench.Bench):
-    """A bench with shorthands for tests."""
+class ControlLoopHarness(bench.Bench):
+    """A driver for control loops, with methods that read and write objects in its store."""
 
     def __init__(self, seed: int = 1) -> None:
         super().__init__(seed)
-        self.store.watch(StatesOnlyRise())
+        self.store.watch(MonotonicStateChecker())
 
     # -- objects -----------------------------------------------------------------------------
 
     def put(self, *items: Any) -> None:
-        """Create objects, or replace those that are there."""
+        """Create or replace objects."""
 
         def write(tx: Tx) -> None:
             for item in items:
@@ -72,7 +81,7 @@ class Bench(bench.Bench):
         self.change(lambda tx: tx.delete(kind, id))
 
     def set_state(self, task: Task, state: TaskState, **status: Any) -> None:
-        """As the dispatcher does when an agent reports."""
+        """Set a task's state, as the dispatcher does after an agent's report."""
         now = self.out.now.wall
         fields: dict[str, Any] = {"timestamp": now, "applied_at": now, **status}
 
@@ -93,8 +102,8 @@ class Bench(bench.Bench):
         assert found is not None
         return found
 
-    def live(self, service_id: str = "web") -> list[Task]:
-        """Tasks of a service that shall run."""
+    def list_live_tasks(self, service_id: str = "web") -> list[Task]:
+        """Return the tasks of a service whose desired state is at most `RUNNING`."""
         return [
             task
             for task in self.tasks()
@@ -103,7 +112,7 @@ class Bench(bench.Bench):
 
 
 def node(id: str, **fields: Any) -> Node:
-    """A node that is ready; `resources` goes into its description."""
+    """Build a node, which is ready by default. `resources` is part of its description."""
     resources = fields.pop("resources", Resources(4_000_000_000, 8 << 30))
     labels = fields.pop("labels", {})
     availability = fields.pop("availability", Availability.ACTIVE)
@@ -118,12 +127,12 @@ def node(id: str, **fields: Any) -> Node:
 
 
 def spec(**fields: Any) -> TaskSpec:
-    """A task spec; `image` goes into its container."""
+    """Build a task spec. `image` is part of its container spec."""
     return TaskSpec(ContainerSpec(fields.pop("image", "img:1")), **fields)
 
 
 def service(id: str = "web", replicas: int = 1, **fields: Any) -> Service:
-    """A replicated service whose name is its id; `task`, `update`, `rollback` go to its spec."""
+    """Build a service, replicated by default, whose name is its id. `fields` are for its spec."""
     version = fields.pop("version", 1)
     fields.setdefault("task", spec())
     fields.setdefault("mode", Replicated(replicas))
@@ -131,7 +140,7 @@ def service(id: str = "web", replicas: int = 1, **fields: Any) -> Service:
 
 
 def task(id: str, of: Service, slot: int = 1, **fields: Any) -> Task:
-    """A task of a service, stamped at the start of the bench's clock."""
+    """Build a task of a service. Its timestamps default to the start of the harness's clock."""
     state = fields.pop("state", TaskState.NEW)
     at = fields.pop("at", START.wall)
     fields.setdefault("desired_state", TaskState.RUNNING)

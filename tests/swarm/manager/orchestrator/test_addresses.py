@@ -23,7 +23,14 @@ from simswarm.swarm.model.networks import (
 from simswarm.swarm.model.objects import Network, Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import ClusterSpec, EndpointMode, EndpointSpec, Port
 from tests.check.watch import Watch
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    ControlLoopHarness,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 NEW, PENDING, RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.RUNNING
 INGRESS = Network("ingress", NetworkSpec("ingress", ingress=True))
@@ -42,26 +49,26 @@ def on(id: str, *networks: str, ports: tuple[Port, ...] = (), **fields: Any) -> 
     return service(id, task=spec(networks=references), **fields)
 
 
-def allocator(bench: Bench) -> Allocator:
+def allocator(bench: ControlLoopHarness) -> Allocator:
     loop = bench.loops["allocator"]
     assert isinstance(loop, Allocator)
     return loop
 
 
-def lead(bench: Bench) -> None:
+def lead(bench: ControlLoopHarness) -> None:
     """Another manager takes over."""
     bench.stop()
     bench.start(Allocator(bench.lead()))
 
 
-def started(*items: object) -> Bench:
-    bench = Bench()
+def started(*items: object) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster(), *items)
     bench.start(Allocator(bench.lead()))
     return bench
 
 
-def virtual(bench: Bench, id: str) -> dict[str, str]:
+def virtual(bench: ControlLoopHarness, id: str) -> dict[str, str]:
     found = bench.store.get(Service, id)
     assert found is not None
     return {} if found.endpoint is None else dict(map(tuple, _pairs(found)))
@@ -72,17 +79,17 @@ def _pairs(of: Service) -> list[tuple[str, str]]:
     return [(one.network_id, one.address) for one in of.endpoint.virtual_ips]
 
 
-def ports(bench: Bench, id: str) -> list[int]:
+def ports(bench: ControlLoopHarness, id: str) -> list[int]:
     found = bench.store.get(Service, id)
     assert found is not None
     return [] if found.endpoint is None else [port.published for port in found.endpoint.ports]
 
 
-def addresses(bench: Bench, id: str) -> dict[str, tuple[str, ...]]:
+def addresses(bench: ControlLoopHarness, id: str) -> dict[str, tuple[str, ...]]:
     return {one.network_id: one.addresses for one in bench.task(id).networks}
 
 
-def end(bench: Bench, id: str) -> None:
+def end(bench: ControlLoopHarness, id: str) -> None:
     old = bench.task(id)
     bench.put(replace(old, status=replace(old.status, state=TaskState.SHUTDOWN)))
 
@@ -135,7 +142,7 @@ def test_a_network_that_requests_an_invalid_vxlan_id_waits(asked):
 
 
 def test_subnets_are_sized_as_configured():
-    bench = Bench()
+    bench = ControlLoopHarness()
     told = ClusterSpec(address_pool="192.168.0.0/16", subnet_size=28)
     bench.load(replace(cluster(), spec=told), INGRESS, network("front"))
     bench.start(Allocator(bench.lead()))
@@ -188,7 +195,7 @@ def test_alc05_networks_with_a_subnet_are_restored_before_those_without():
     assert subnets == expected
 
 
-def attached(bench: Bench, id: str) -> dict[str, tuple[str, ...]]:
+def attached(bench: ControlLoopHarness, id: str) -> dict[str, tuple[str, ...]]:
     found = bench.store.get(Node, id)
     assert found is not None
     return {attachment.network_id: attachment.addresses for attachment in found.attachments}
@@ -224,7 +231,7 @@ def test_alc08_alc09_a_service_whose_port_is_taken_waits_until_it_is_free():
     assert bench.task("t1").status.state == PENDING
 
 
-def changed(bench: Bench, id: str, *wanted: Port) -> None:
+def changed(bench: ControlLoopHarness, id: str, *wanted: Port) -> None:
     old = bench.store.get(Service, id)
     assert old is not None
     bench.put(replace(old, spec=replace(old.spec, endpoint=EndpointSpec(ports=wanted))))
@@ -301,7 +308,7 @@ OPERATIONS = st.lists(
 )
 
 
-def _operate(bench: Bench, operation: Any) -> None:
+def _operate(bench: ControlLoopHarness, operation: Any) -> None:
     match operation:
         case ("service", id, shape):
             networks = [one for bit, one in ((1, "front"), (2, "small")) if shape & bit]

@@ -7,13 +7,13 @@ import pytest
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.model.objects import Task, TaskState
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, service, task
+from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, cluster, service, task
 
 NEW, PENDING = TaskState.NEW, TaskState.PENDING
 
 
-def started(*items: object) -> Bench:
-    bench = Bench()
+def started(*items: object) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster(), *items)
     bench.start(Allocator(bench.lead()))
     return bench

@@ -7,19 +7,26 @@ from simswarm.swarm.manager.orchestrator.enforcers import ConstraintEnforcer
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Availability, GenericResource, NodeRole, Placement, Resources
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    ControlLoopHarness,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 RUNNING, REJECTED = TaskState.RUNNING, TaskState.REJECTED
 
 
-def started(*items: object) -> Bench:
-    bench = Bench()
+def started(*items: object) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster(), *items)
     bench.start(ConstraintEnforcer(bench.lead()))
     return bench
 
 
-def rejected(bench: Bench) -> list[str]:
+def rejected(bench: ControlLoopHarness) -> list[str]:
     return [task.id for task in bench.tasks() if task.status.state == REJECTED]
 
 
@@ -101,7 +108,7 @@ def test_a_rejected_task_is_replaced_by_its_orchestrator():
     bench.start(ReplicatedOrchestrator(bench.lead()))
     bench.put(node("n1"))
     assert rejected(bench) == ["t1"]
-    assert [t.slot for t in bench.live()] == [1]
+    assert [t.slot for t in bench.list_live_tasks()] == [1]
     assert bench.task("t1").desired_state == TaskState.SHUTDOWN
 
 
@@ -152,7 +159,7 @@ def test_newer_engines_check_generic_resources_correctly():
         ("23.0.2", gpu, []),
         ("28", (), ["t1"]),
     ):
-        bench = Bench()
+        bench = ControlLoopHarness()
         bench.load(cluster(), node("n1", resources=Resources(generic=there)), web, held)
         bench.start(ConstraintEnforcer(bench.lead(engine=engine)))
         assert rejected(bench) == expected, engine
@@ -161,7 +168,7 @@ def test_newer_engines_check_generic_resources_correctly():
 def test_finished_tasks_are_left_alone_since_29_6():
     web = service(task=spec(placement=Placement(constraints=("node.role==manager",))))
     for engine, expected in (("29.5", ["t1"]), ("29.6", [])):
-        bench = Bench()
+        bench = ControlLoopHarness()
         bench.load(cluster(), node("n1"), web, on_n1("t1", web, state=TaskState.COMPLETE))
         bench.start(ConstraintEnforcer(bench.lead(engine=engine)))
         assert rejected(bench) == expected, engine

@@ -27,7 +27,7 @@ from simswarm.swarm.model.specs import (
 )
 from tests.swarm.manager.orchestrator.harness import (
     START,
-    Bench,
+    ControlLoopHarness,
     cluster,
     node,
     service,
@@ -43,8 +43,8 @@ def everywhere(id: str = "web", **fields) -> Service:
     return service(id, mode=Global(), **fields)
 
 
-def started(*items: object) -> Bench:
-    bench = Bench()
+def started(*items: object) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster(), *items)
     bench.start(GlobalOrchestrator(bench.lead()))
     return bench
@@ -54,7 +54,7 @@ def where(tasks: list[Task]) -> list[tuple[str, str]]:
     return sorted((task.service_id, task.node_id) for task in tasks)
 
 
-def change(bench: Bench, id: str = "n1", **fields) -> None:
+def change(bench: ControlLoopHarness, id: str = "n1", **fields) -> None:
     stored = bench.store.get(Node, id)
     assert stored is not None
     if "availability" in fields:
@@ -62,13 +62,13 @@ def change(bench: Bench, id: str = "n1", **fields) -> None:
     bench.put(replace(stored, **fields))
 
 
-def touch(bench: Bench, id: str = "web") -> None:
+def touch(bench: ControlLoopHarness, id: str = "web") -> None:
     """A change of the service that outdates no task."""
     stored = bench.service(id)
     bench.put(replace(stored, spec=replace(stored.spec, labels=(("touched", "yes"),))))
 
 
-def only(bench: Bench) -> Task:
+def only(bench: ControlLoopHarness) -> Task:
     (task,) = bench.tasks()
     return task
 
@@ -82,8 +82,8 @@ def test_glo01_every_node_gets_a_task_with_its_id():
 def test_glo02_a_new_node_gets_its_tasks():
     bench = started(node("n1"), everywhere(), everywhere("log"))
     bench.put(node("n2"))
-    assert where(bench.live()) == [("web", "n1"), ("web", "n2")]
-    assert where(bench.live("log")) == [("log", "n1"), ("log", "n2")]
+    assert where(bench.list_live_tasks()) == [("web", "n1"), ("web", "n2")]
+    assert where(bench.list_live_tasks("log")) == [("log", "n1"), ("log", "n2")]
 
 
 def test_glo03_tasks_of_a_deleted_node_are_deleted():
@@ -99,7 +99,7 @@ def test_glo04_glo05_a_drained_node_loses_its_task_and_gets_one_back():
     touch(bench)
     assert len(bench.tasks()) == 1
     change(bench, availability=Availability.ACTIVE)
-    assert where(bench.live()) == [("web", "n1")]
+    assert where(bench.list_live_tasks()) == [("web", "n1")]
 
 
 def test_glo06_a_paused_node_keeps_its_task_but_gets_no_other():
@@ -118,20 +118,20 @@ def test_glo07_a_node_that_is_down_loses_its_task_and_gets_one_back():
     touch(bench)
     assert only(bench).desired_state == SHUTDOWN
     change(bench, status=NodeStatus(NodeState.READY))
-    assert len(bench.live()) == 1
+    assert len(bench.list_live_tasks()) == 1
 
 
 @pytest.mark.parametrize("state", [NodeState.UNKNOWN, NodeState.DISCONNECTED])
 def test_nodes_with_unknown_status_get_tasks(state):
     bench = started(node("n1", state=state), everywhere())
-    assert where(bench.live()) == [("web", "n1")]
+    assert where(bench.list_live_tasks()) == [("web", "n1")]
 
 
 def test_glo08_a_further_service_gets_its_task_on_every_node():
     bench = started(node("n1"), node("n2"), everywhere())
     bench.put(everywhere("log"))
-    assert where(bench.live("log")) == [("log", "n1"), ("log", "n2")]
-    assert len(bench.live()) == 2
+    assert where(bench.list_live_tasks("log")) == [("log", "n1"), ("log", "n2")]
+    assert len(bench.list_live_tasks()) == 2
 
 
 def test_glo09_tasks_of_a_removed_service_are_marked_for_removal():
@@ -146,7 +146,7 @@ def test_glo10_a_deleted_task_comes_back_only_with_a_change_of_its_service():
     bench.run(10)
     assert bench.tasks() == []
     touch(bench)
-    assert len(bench.live()) == 1
+    assert len(bench.list_live_tasks()) == 1
 
 
 def test_glo11_a_failed_task_is_replaced_on_its_node_after_the_delay():
@@ -154,7 +154,7 @@ def test_glo11_a_failed_task_is_replaced_on_its_node_after_the_delay():
     (first,) = [t for t in bench.tasks() if t.node_id == "n1"]
     bench.set_state(first, FAILED)
     assert bench.task(first.id).desired_state == SHUTDOWN
-    (new,) = [t for t in bench.live() if t.node_id == "n1"]
+    (new,) = [t for t in bench.list_live_tasks() if t.node_id == "n1"]
     assert new.desired_state == READY
     bench.run(5.1)
     assert bench.task(new.id).desired_state == RUNNING
@@ -196,8 +196,8 @@ def test_a_rolling_update_keeps_tasks_on_their_nodes():
             elif one.status.state < RUNNING == one.desired_state:
                 bench.set_state(one, RUNNING)
         bench.run(0.2)
-    assert where(bench.live()) == [("web", "n1"), ("web", "n2")]
-    assert {t.spec.container.image for t in bench.live()} == {"img:2"}
+    assert where(bench.list_live_tasks()) == [("web", "n1"), ("web", "n2")]
+    assert {t.spec.container.image for t in bench.list_live_tasks()} == {"img:2"}
 
 
 def test_an_outdated_task_is_replaced_when_its_node_comes_back_from_a_pause():
@@ -206,7 +206,7 @@ def test_an_outdated_task_is_replaced_when_its_node_comes_back_from_a_pause():
     stored = bench.service()
     bench.put(replace(stored, spec=replace(stored.spec, task=spec(image="img:2")), spec_version=2))
     change(bench, availability=Availability.ACTIVE)
-    assert [t.spec.container.image for t in bench.live()] == ["img:2"]
+    assert [t.spec.container.image for t in bench.list_live_tasks()] == ["img:2"]
 
 
 @pytest.mark.parametrize("state", [TaskState.REJECTED, FAILED])
@@ -214,7 +214,7 @@ def test_glo12_a_task_that_had_ended_before_the_start_is_replaced(state):
     web = everywhere()
     bench = started(node("n1"), web, task("t1", web, 0, state=state, node_id="n1"))
     assert bench.task("t1").desired_state == SHUTDOWN
-    assert where(bench.live()) == [("web", "n1")]
+    assert where(bench.list_live_tasks()) == [("web", "n1")]
 
 
 def test_glo13_of_two_tasks_on_a_node_one_stays():
@@ -234,8 +234,8 @@ def test_glo14_services_are_reconciled_at_the_start_without_effects_on_each_othe
         node("n1"), web, log, task("t1", web, 0, **failed), task("t2", log, 0, **failed)
     )
     assert [bench.task(id).desired_state for id in ("t1", "t2")] == [SHUTDOWN, SHUTDOWN]
-    assert (where(bench.live()), bench.live("log")) == ([("web", "n1")], [])
-    (new,) = bench.live()
+    assert (where(bench.list_live_tasks()), bench.list_live_tasks("log")) == ([("web", "n1")], [])
+    (new,) = bench.list_live_tasks()
     bench.run(5.1)
     assert bench.task(new.id).desired_state == RUNNING
     assert new.spec_version == 2
@@ -272,13 +272,15 @@ def test_glo18_rebuilt_history_counts_the_current_version_only():
     bench = started(node("n1"), web, *old, *new, last)
     bench.set_state(bench.task("b9"), FAILED)
     bench.run(1)
-    (again,) = bench.live()
+    (again,) = bench.list_live_tasks()
     bench.set_state(again, FAILED)
     bench.run(1)
-    assert bench.live() == [], "two restarts before, one after the change of leader: three"
+    assert bench.list_live_tasks() == [], (
+        "two restarts before, one after the change of leader: three"
+    )
 
 
 def test_many_nodes_get_their_tasks_in_batches():
     bench = started(*(node(f"n{n:03}") for n in range(450)), everywhere())
-    assert len(bench.live()) == 450
+    assert len(bench.list_live_tasks()) == 450
     assert max(len(changes) for _, changes in bench.proposer.committed) == 200

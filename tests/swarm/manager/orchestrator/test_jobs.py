@@ -16,7 +16,14 @@ from simswarm.swarm.model.specs import (
     RestartCondition,
     RestartPolicy,
 )
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    ControlLoopHarness,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 COMPLETE, FAILED, REMOVE = TaskState.COMPLETE, TaskState.FAILED, TaskState.REMOVE
 
@@ -25,14 +32,14 @@ def job(mode, iteration: int = 0, **fields) -> Service:
     return replace(service("job", mode=mode, **fields), job=JobStatus(iteration))
 
 
-def started(*items) -> Bench:
-    bench = Bench()
+def started(*items) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(*items)
     bench.start(JobsOrchestrator(bench.lead()))
     return bench
 
 
-def wanted(bench: Bench) -> list[Task]:
+def wanted(bench: ControlLoopHarness) -> list[Task]:
     return [task for task in bench.tasks() if task.desired_state <= COMPLETE]
 
 
@@ -252,7 +259,7 @@ def test_job18_at_the_start_all_jobs_are_reconciled_and_no_other_service():
 
 
 def test_a_loop_left_over_from_an_earlier_leadership_does_each_job_again_and_again():
-    bench = Bench()
+    bench = ControlLoopHarness()
     bench.load(job(ReplicatedJob(1, 1)))
     loop = JobsOrchestrator(bench.lead(led_before=1))
     bench.start(loop)
@@ -266,7 +273,7 @@ def test_a_loop_left_over_from_an_earlier_leadership_does_each_job_again_and_aga
 def test_tasks_of_a_removed_job_are_removed_since_23_0_2():
     for engine, gone in (("20.10", False), ("23.0.1", False), ("23.0.2", True), ("28.3", True)):
         one = job(ReplicatedJob(2, 5))
-        bench = Bench()
+        bench = ControlLoopHarness()
         bench.load(one)
         bench.start(JobsOrchestrator(bench.lead(engine=engine)))
         bench.delete(Service, one.id)

@@ -11,7 +11,7 @@ from simswarm.swarm.model.objects import Cluster, JobStatus, Service, Task, Task
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, RestartPolicy
 from tests.swarm.manager.orchestrator.harness import (
     START,
-    Bench,
+    ControlLoopHarness,
     cluster,
     node,
     service,
@@ -23,8 +23,8 @@ RUNNING, NEW, ASSIGNED = TaskState.RUNNING, TaskState.NEW, TaskState.ASSIGNED
 SHUTDOWN, REMOVE, FAILED = TaskState.SHUTDOWN, TaskState.REMOVE, TaskState.FAILED
 
 
-def started(*items: object, history: int = 2, orchestrate: bool = False) -> Bench:
-    bench = Bench()
+def started(*items: object, history: int = 2, orchestrate: bool = False) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster(history), node("n1"), *items)
     bench.start(TaskReaper(bench.lead()))
     if orchestrate:
@@ -32,7 +32,7 @@ def started(*items: object, history: int = 2, orchestrate: bool = False) -> Benc
     return bench
 
 
-def ids(bench: Bench) -> list[str]:
+def ids(bench: ControlLoopHarness) -> list[str]:
     return [task.id for task in bench.tasks()]
 
 
@@ -55,7 +55,7 @@ def test_rea02_ended_tasks_beyond_the_limit_are_deleted_oldest_first():
     bench = started(service(task=spec(restart=RestartPolicy(delay=0))), orchestrate=True)
     made: list[str] = []
     for _ in range(6):
-        (live,) = bench.live()
+        (live,) = bench.list_live_tasks()
         made.append(live.id)
         bench.set_state(live, RUNNING)
         bench.set_state(live, FAILED)
@@ -68,11 +68,11 @@ def test_a_limit_of_attempts_keeps_one_task_more_than_that():
     policy = RestartPolicy(delay=0, max_attempts=3)
     bench = started(service(task=spec(restart=policy)), orchestrate=True)
     for _ in range(4):
-        (live,) = bench.live()
+        (live,) = bench.list_live_tasks()
         bench.set_state(live, RUNNING)
         bench.set_state(live, FAILED)
         bench.run(0.5)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
     assert len(bench.tasks()) == 4
 
 

@@ -17,7 +17,7 @@ from simswarm.swarm.model.specs import (
 )
 from tests.swarm.manager.orchestrator.harness import (
     START,
-    Bench,
+    ControlLoopHarness,
     cluster,
     node,
     service,
@@ -30,17 +30,17 @@ SHUTDOWN, REMOVE, FAILED = TaskState.SHUTDOWN, TaskState.REMOVE, TaskState.FAILE
 
 
 @pytest.fixture
-def bench() -> Bench:
-    bench = Bench()
+def bench() -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(cluster())
     return bench
 
 
-def start(bench: Bench) -> None:
+def start(bench: ControlLoopHarness) -> None:
     bench.start(ReplicatedOrchestrator(bench.lead()))
 
 
-def scale(bench: Bench, replicas: int, id: str = "web") -> None:
+def scale(bench: ControlLoopHarness, replicas: int, id: str = "web") -> None:
     stored = bench.service(id)
     bench.put(replace(stored, spec=replace(stored.spec, mode=Replicated(replicas))))
 
@@ -72,8 +72,8 @@ def test_rep02_a_service_created_later_gets_its_tasks_too(bench):
     bench.load(service(replicas=2))
     start(bench)
     bench.put(service("log"))
-    assert slots(bench.live("log")) == [1]
-    assert slots(bench.live("web")) == [1, 2]
+    assert slots(bench.list_live_tasks("log")) == [1]
+    assert slots(bench.list_live_tasks("web")) == [1, 2]
 
 
 def test_rep03_scaling_up_adds_tasks_and_leaves_the_others(bench):
@@ -90,14 +90,14 @@ def test_rep04_scaling_down_removes_the_surplus(bench):
     start(bench)
     scale(bench, 1)
     assert slots([t for t in bench.tasks() if t.desired_state == REMOVE]) == [2, 3]
-    assert slots(bench.live()) == [1]
+    assert slots(bench.list_live_tasks()) == [1]
 
 
 def test_rep05_a_deleted_task_is_recreated(bench):
     bench.load(service(replicas=1))
     start(bench)
     bench.delete(Task, bench.tasks()[0].id)
-    assert slots(bench.live()) == [1]
+    assert slots(bench.list_live_tasks()) == [1]
 
 
 def test_rep06_tasks_of_a_removed_service_are_marked_for_removal(bench):
@@ -107,7 +107,7 @@ def test_rep06_tasks_of_a_removed_service_are_marked_for_removal(bench):
     assert {t.desired_state for t in bench.tasks()} == {REMOVE}
 
 
-def scaled_down(bench: Bench) -> Service:
+def scaled_down(bench: ControlLoopHarness) -> Service:
     """Seven slots: one STARTING on n1, two RUNNING on n2, three on n3, one without a node."""
     web = service(replicas=6)
     places = [("n1", TaskState.STARTING), ("n2", RUNNING), ("n2", RUNNING), ("n3", RUNNING),
@@ -123,7 +123,7 @@ def scaled_down(bench: Bench) -> Service:
     return web
 
 
-def removed(bench: Bench) -> list[str]:
+def removed(bench: ControlLoopHarness) -> list[str]:
     return sorted(t.id for t in bench.tasks() if t.desired_state == REMOVE)
 
 
@@ -134,7 +134,7 @@ def test_rep07_rep08_rep09_scaling_down_takes_unassigned_then_crowded_then_not_r
     assert removed(bench) == ["t5", "t6"]
     scale(bench, 2)
     assert removed(bench) == ["t1", "t3"]
-    assert [t.id for t in bench.live()] == ["t2", "t4"]
+    assert [t.id for t in bench.list_live_tasks()] == ["t2", "t4"]
 
 
 def test_freed_slot_numbers_are_used_again_lowest_first(bench):
@@ -142,7 +142,7 @@ def test_freed_slot_numbers_are_used_again_lowest_first(bench):
     start(bench)
     scale(bench, 2)
     scale(bench, 5)
-    assert slots(bench.live()) == [1, 2, 3, 4, 5]
+    assert slots(bench.list_live_tasks()) == [1, 2, 3, 4, 5]
 
 
 def test_a_dead_slot_is_deleted_unless_its_number_is_used_again(bench):
@@ -154,7 +154,7 @@ def test_a_dead_slot_is_deleted_unless_its_number_is_used_again(bench):
     bench.load(node("n1"), web, *ended)
     start(bench)
     assert [t.id for t in bench.tasks() if t.id.startswith("t") and len(t.id) == 2] == ["t1"]
-    assert slots(bench.live()) == [1]
+    assert slots(bench.list_live_tasks()) == [1]
 
 
 @pytest.mark.parametrize("state", [TaskState.REJECTED, FAILED])
@@ -165,7 +165,7 @@ def test_rep10_rep11_a_task_that_had_ended_before_the_start_is_replaced(bench, s
     bench.load(task("t2", web, 2, state=RUNNING, node_id="n1"))
     start(bench)
     assert bench.task("t1").desired_state == SHUTDOWN
-    (new,) = [t for t in bench.live() if t.slot == 1]
+    (new,) = [t for t in bench.list_live_tasks() if t.slot == 1]
     assert (new.status.state, new.desired_state) == (NEW, READY)
     bench.run(5)
     assert bench.task(new.id).desired_state == RUNNING
@@ -178,7 +178,7 @@ def test_rep12_a_task_on_a_node_that_is_down_at_the_start_is_replaced(bench):
     bench.load(task("t1", web, state=RUNNING, node_id="n1"))
     start(bench)
     assert bench.task("t1").desired_state == SHUTDOWN
-    assert [t.desired_state for t in bench.live()] == [READY]
+    assert [t.desired_state for t in bench.list_live_tasks()] == [READY]
 
 
 def test_rep13_a_delayed_start_continues_under_a_new_leader(bench):
@@ -227,7 +227,7 @@ def test_rep14_only_tasks_on_nodes_that_are_down_or_drained_are_moved(bench):
     start(bench)
     moved = [t.id for t in bench.tasks() if t.desired_state == SHUTDOWN]
     assert moved == ["t2", "t5"]
-    assert slots(bench.live()) == [1, 2, 3, 4, 5, 6]
+    assert slots(bench.list_live_tasks()) == [1, 2, 3, 4, 5, 6]
 
 
 @pytest.mark.parametrize("change", ["down", "drained", "deleted"])
@@ -244,7 +244,7 @@ def test_rep16_rep17_a_task_moves_when_its_node_is_drained_down_or_deleted(bench
     else:
         bench.put(replace(n1, spec=replace(n1.spec, availability=Availability.DRAIN)))
     assert bench.task("t1").desired_state == SHUTDOWN
-    assert [t.slot for t in bench.live()] == [1]
+    assert [t.slot for t in bench.list_live_tasks()] == [1]
 
 
 def test_rep15_a_task_that_appears_on_a_lost_node_is_shut_down(bench):
@@ -267,7 +267,7 @@ def test_mgr17_many_tasks_are_created_in_batches_of_200(bench):
     start(bench)
     sizes = [len(changes) for name, changes in bench.proposer.committed if "reconcile" in name]
     assert sizes == [200, 200, 50]
-    assert slots(bench.live()) == list(range(1, 451))
+    assert slots(bench.list_live_tasks()) == list(range(1, 451))
 
 
 def test_a_large_scale_down_keeps_its_first_choice(bench):
@@ -277,7 +277,7 @@ def test_a_large_scale_down_keeps_its_first_choice(bench):
     bench.load(*(task(f"t{n:03}", web, n, state=RUNNING, node_id="n1") for n in range(1, 501)))
     start(bench)
     scale(bench, 10)
-    assert slots(bench.live()) == list(range(1, 11))
+    assert slots(bench.list_live_tasks()) == list(range(1, 11))
     assert len(bench.tasks()) == 500
     assert max(len(changes) for _, changes in bench.proposer.committed) == 200
 
@@ -294,7 +294,7 @@ def test_scaling_up_during_a_large_scale_down_ends_with_all_replicas(bench):
 
     bench.change(down_then_up)
     scale(bench, 900)
-    assert slots(bench.live()) == list(range(1, 901))
+    assert slots(bench.list_live_tasks()) == list(range(1, 901))
 
 
 def test_nothing_is_written_after_leadership_is_lost(bench):
@@ -314,7 +314,9 @@ def policy(condition: RestartCondition, **fields) -> RestartPolicy:
     return RestartPolicy(condition, **fields)
 
 
-def running(bench: Bench, replicas: int, restart: RestartPolicy | None, **fields) -> None:
+def running(
+    bench: ControlLoopHarness, replicas: int, restart: RestartPolicy | None, **fields
+) -> None:
     """A service all of whose tasks run."""
     web = service(replicas=replicas, task=spec(restart=restart), **fields)
     bench.load(node("n1"), web)
@@ -338,19 +340,19 @@ def test_rep18_rep19_rep20_the_condition_says_which_ended_tasks_are_replaced(
     running(bench, 2, policy(condition))
     bench.set_state(bench.task("t1"), FAILED)
     assert bench.task("t1").desired_state == SHUTDOWN
-    assert [t.slot for t in bench.live() if t.slot == 1] == after_failure
+    assert [t.slot for t in bench.list_live_tasks() if t.slot == 1] == after_failure
     bench.set_state(bench.task("t2"), TaskState.COMPLETE)
     assert bench.task("t2").desired_state == SHUTDOWN
-    assert [t.slot for t in bench.live() if t.slot == 2] == after_success
-    assert all(t.desired_state == READY for t in bench.live())
+    assert [t.slot for t in bench.list_live_tasks() if t.slot == 2] == after_success
+    assert all(t.desired_state == READY for t in bench.list_live_tasks())
     bench.run(0.2)
-    assert all(t.desired_state == RUNNING for t in bench.live())
+    assert all(t.desired_state == RUNNING for t in bench.list_live_tasks())
 
 
 def test_rep21_a_replacement_waits_for_the_delay(bench):
     running(bench, 1, policy(RestartCondition.ANY, delay=3 * SECOND))
     bench.set_state(bench.task("t1"), FAILED)
-    (new,) = bench.live()
+    (new,) = bench.list_live_tasks()
     bench.run(2.9)
     assert bench.task(new.id).desired_state == READY
     bench.run(0.2)
@@ -360,7 +362,7 @@ def test_rep21_a_replacement_waits_for_the_delay(bench):
 def test_the_default_delay_is_five_seconds(bench):
     running(bench, 1, None)
     bench.set_state(bench.task("t1"), FAILED)
-    (new,) = bench.live()
+    (new,) = bench.list_live_tasks()
     bench.run(4.99)
     assert bench.task(new.id).desired_state == READY
     bench.run(0.02)
@@ -373,4 +375,4 @@ def test_placement_of_a_running_task_survives_a_change_that_its_node_satisfies(b
     moved = replace(stored.spec.task, placement=Placement(constraints=("node.id==n1",)))
     bench.put(replace(stored, spec=replace(stored.spec, task=moved), spec_version=2))
     bench.run(60)
-    assert [t.id for t in bench.live()] == ["t1"]
+    assert [t.id for t in bench.list_live_tasks()] == ["t1"]

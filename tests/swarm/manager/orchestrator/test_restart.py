@@ -14,7 +14,7 @@ from simswarm.swarm.model.objects import Meta, Node, NodeState, NodeStatus, Task
 from simswarm.swarm.model.specs import Availability, RestartCondition, RestartPolicy
 from tests.swarm.manager.orchestrator.harness import (
     START,
-    Bench,
+    ControlLoopHarness,
     cluster,
     node,
     service,
@@ -27,9 +27,9 @@ SHUTDOWN = TaskState.SHUTDOWN
 ANY = RestartCondition.ANY
 
 
-def running(policy: RestartPolicy | None, replicas: int = 1) -> Bench:
+def running(policy: RestartPolicy | None, replicas: int = 1) -> ControlLoopHarness:
     """A service all of whose tasks run on n1."""
-    bench = Bench()
+    bench = ControlLoopHarness()
     web = service(replicas=replicas, task=spec(restart=policy))
     bench.load(cluster(), node("n1"), web)
     bench.load(
@@ -39,25 +39,25 @@ def running(policy: RestartPolicy | None, replicas: int = 1) -> Bench:
     return bench
 
 
-def the_live_one(bench: Bench, slot: int = 1) -> Task:
-    (found,) = [task for task in bench.live() if task.slot == slot]
+def the_live_one(bench: ControlLoopHarness, slot: int = 1) -> Task:
+    (found,) = [task for task in bench.list_live_tasks() if task.slot == slot]
     return found
 
 
-def fail(bench: Bench, slot: int = 1, state: TaskState = FAILED) -> None:
+def fail(bench: ControlLoopHarness, slot: int = 1, state: TaskState = FAILED) -> None:
     """Start the slot's task, if it has not been, and let it end."""
     live = the_live_one(bench, slot)
     bench.set_state(live, RUNNING)
     bench.set_state(live, state)
 
 
-def change_node(bench: Bench, **fields) -> None:
+def change_node(bench: ControlLoopHarness, **fields) -> None:
     stored = bench.store.get(Node, "n1")
     assert stored is not None
     bench.put(replace(stored, **fields))
 
 
-def drain(bench: Bench) -> None:
+def drain(bench: ControlLoopHarness) -> None:
     stored = bench.store.get(Node, "n1")
     assert stored is not None
     change_node(bench, spec=replace(stored.spec, availability=Availability.DRAIN))
@@ -122,7 +122,7 @@ def test_a_replacement_that_fails_while_it_waits_is_replaced_when_its_delay_is_o
     first = the_live_one(bench)
     bench.set_state(first, TaskState.REJECTED)
     bench.run(2.9)
-    assert [t.id for t in bench.live()] == [first.id]
+    assert [t.id for t in bench.list_live_tasks()] == [first.id]
     bench.run(0.2)
     second = the_live_one(bench)
     assert bench.task(first.id).desired_state == SHUTDOWN
@@ -165,10 +165,10 @@ def test_rep22_attempts_are_counted_per_slot():
     for slot in (1, 2):
         fail(bench, slot)
         bench.run(0.2)
-    assert len(bench.live()) == 2
+    assert len(bench.list_live_tasks()) == 2
     for slot in (1, 2):
         fail(bench, slot)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
     assert len(bench.tasks()) == 4
 
 
@@ -176,15 +176,15 @@ def test_rep22_a_new_spec_version_starts_counting_afresh():
     bench = running(RestartPolicy(ANY, delay=0, max_attempts=1))
     fail(bench)
     fail(bench)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
     stored = bench.service()
     newer = replace(stored.spec.task, force_update=1)
     bench.put(replace(stored, spec=replace(stored.spec, task=newer), spec_version=2))
     bench.run(1)
     fail(bench)
-    assert len(bench.live()) == 1
+    assert len(bench.list_live_tasks()) == 1
     fail(bench)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
 
 
 def test_rep23_with_a_window_only_recent_restarts_count():
@@ -192,13 +192,13 @@ def test_rep23_with_a_window_only_recent_restarts_count():
     bench = running(policy)
     fail(bench)
     bench.run(0.1)
-    assert len(bench.live()) == 1
+    assert len(bench.list_live_tasks()) == 1
     bench.run(1)
     fail(bench)
     bench.run(0.1)
-    assert len(bench.live()) == 1, "the first restart lies before the window"
+    assert len(bench.list_live_tasks()) == 1, "the first restart lies before the window"
     fail(bench)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
 
 
 def test_attempts_survive_a_change_of_leader():
@@ -209,9 +209,9 @@ def test_attempts_survive_a_change_of_leader():
     bench.start(ReplicatedOrchestrator(bench.lead(2)))
     fail(bench)
     bench.run(1)
-    assert len(bench.live()) == 1
+    assert len(bench.list_live_tasks()) == 1
     fail(bench)
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
 
 
 def test_completed_tasks_keep_their_slot_when_nothing_restarts_them():

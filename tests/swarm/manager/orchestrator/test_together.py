@@ -26,7 +26,13 @@ from simswarm.swarm.model.specs import (
     UpdateOrder,
 )
 from simswarm.swarm.store import Tx
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec
+from tests.swarm.manager.orchestrator.harness import (
+    ControlLoopHarness,
+    cluster,
+    node,
+    service,
+    spec,
+)
 
 RUNNING, SHUTDOWN = TaskState.RUNNING, TaskState.SHUTDOWN
 NODES = ("n1", "n2", "n3", "n4")
@@ -46,7 +52,7 @@ class Swarm:
     """A bench with all loops, and agents on nodes that are up."""
 
     def __init__(self) -> None:
-        self.bench = Bench()
+        self.bench = ControlLoopHarness()
         self.epoch = 0
         delay = RestartPolicy(delay=500_000_000)
         wanted = spec(restart=delay, reservations=Resources(nano_cpus=1))
@@ -169,7 +175,7 @@ def test_the_loops_converge_to_the_specs(steps):
     bench = swarm.bench
     services = bench.store.find(Service)
     for stored in services:
-        live = bench.live(stored.id)
+        live = bench.list_live_tasks(stored.id)
         assert {task.status.state for task in live} <= {RUNNING}
         assert {task.spec for task in live} <= {stored.spec.task}
         if isinstance(stored.spec.mode, Replicated):

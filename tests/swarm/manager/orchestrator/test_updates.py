@@ -22,16 +22,23 @@ from simswarm.swarm.model.specs import (
     UpdateConfig,
     UpdateOrder,
 )
-from tests.swarm.manager.orchestrator.harness import Bench, cluster, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import (
+    ControlLoopHarness,
+    cluster,
+    node,
+    service,
+    spec,
+    task,
+)
 
 RUNNING, READY, FAILED = TaskState.RUNNING, TaskState.READY, TaskState.FAILED
 SHUTDOWN = TaskState.SHUTDOWN
 NEVER = RestartPolicy(RestartCondition.NONE)
 
 
-def running(replicas: int = 4, restart: RestartPolicy = NEVER, **fields) -> Bench:
+def running(replicas: int = 4, restart: RestartPolicy = NEVER, **fields) -> ControlLoopHarness:
     """A service `web` of image img:1 all of whose tasks run, one on each node."""
-    bench = Bench()
+    bench = ControlLoopHarness()
     web = service(replicas=replicas, task=spec(restart=restart), **fields)
     bench.load(cluster(), *(node(f"n{n}") for n in range(1, replicas + 1)), web)
     bench.load(
@@ -41,7 +48,7 @@ def running(replicas: int = 4, restart: RestartPolicy = NEVER, **fields) -> Benc
     return bench
 
 
-def update(bench: Bench, image: str, **fields) -> None:
+def update(bench: ControlLoopHarness, image: str, **fields) -> None:
     """As the control API writes an update."""
     old = bench.service()
     new = replace(old.spec, task=replace(old.spec.task, container=spec(image=image).container))
@@ -61,11 +68,11 @@ def image(task: Task) -> str:
     return task.spec.container.image
 
 
-def images(bench: Bench) -> list[str]:
-    return sorted(image(task) for task in bench.live())
+def images(bench: ControlLoopHarness) -> list[str]:
+    return sorted(image(task) for task in bench.list_live_tasks())
 
 
-def obey(bench: Bench, failing: str = "", step: float = 0.1, steps: int = 100) -> None:
+def obey(bench: ControlLoopHarness, failing: str = "", step: float = 0.1, steps: int = 100) -> None:
     """Agents: what shall run runs, what shall stop stops; one image fails right after starting."""
     for _ in range(steps):
         for one in bench.tasks():
@@ -80,7 +87,7 @@ def obey(bench: Bench, failing: str = "", step: float = 0.1, steps: int = 100) -
         bench.run(step)
 
 
-def status(bench: Bench) -> tuple[UpdateState, str]:
+def status(bench: ControlLoopHarness) -> tuple[UpdateState, str]:
     found = bench.service().update_status
     assert found is not None
     return found.state, found.message
@@ -166,13 +173,13 @@ def test_upd01_upd02_upd03_upd04_every_kind_of_update_reaches_every_slot():
         update(bench, image_name, **({} if config is None else {"update": config}))
         obey(bench)
         assert images(bench) == [image_name] * 4
-        assert {one.log_driver for one in bench.live()} == {logs_with}
+        assert {one.log_driver for one in bench.list_live_tasks()} == {logs_with}
         assert status(bench)[0] == UpdateState.COMPLETED
         made = [one for one in bench.tasks() if one.id not in before and image(one) == image_name]
         assert sorted(one.slot for one in made) == [1, 2, 3, 4], "one new task a slot"
 
 
-def replace_task(bench: Bench, wanted: TaskSpec) -> Service:
+def replace_task(bench: ControlLoopHarness, wanted: TaskSpec) -> Service:
     """The service with another task spec, that nobody has looked at yet."""
     stored = bench.service()
     return replace(stored, spec=replace(stored.spec, task=wanted))
@@ -193,7 +200,7 @@ def test_upd05_constraints_that_hold_replace_nothing_unless_more_has_changed():
 
 def test_the_update_order_of_slots_follows_from_the_task_ids():
     """In Swarm it is the order of a Go map, which differs from update to update."""
-    bench = Bench()
+    bench = ControlLoopHarness()
     web = service(replicas=3, task=spec(restart=NEVER))
     bench.load(cluster(), node("n1"), web)
     bench.load(
@@ -228,7 +235,7 @@ def test_upd07_old_tasks_that_never_stop_hold_an_update_up_for_a_minute_each():
     bench.run(59)
     assert images(bench).count("img:2") == 1
     for _ in range(3):
-        for one in bench.live():
+        for one in bench.list_live_tasks():
             if one.desired_state == RUNNING and one.status.state < RUNNING:
                 bench.set_state(one, RUNNING)
         bench.run(60)
@@ -278,7 +285,7 @@ def test_a_ratio_of_failures_must_be_exceeded(ratio, pauses):
     config = UpdateConfig(parallelism=1, max_failure_ratio=ratio, monitor=5 * SECOND)
     bench = running(update=config)
     update(bench, "img:2")
-    (first,) = [t for t in bench.live() if image(t) == "img:2"]
+    (first,) = [t for t in bench.list_live_tasks() if image(t) == "img:2"]
     bench.set_state(bench.task("t1"), SHUTDOWN)
     bench.set_state(first, FAILED)
     obey(bench)
@@ -292,7 +299,7 @@ def test_a_failure_after_the_monitoring_period_does_not_count():
     assert status(bench)[0] == UpdateState.UPDATING
     obey(bench, steps=4)
     assert status(bench)[0] == UpdateState.COMPLETED
-    (new,) = bench.live()
+    (new,) = bench.list_live_tasks()
     bench.set_state(new, FAILED)
     bench.run(10)
     assert status(bench)[0] == UpdateState.COMPLETED
@@ -305,7 +312,7 @@ def test_with_a_long_delay_the_last_slots_failure_is_not_missed():
     )
     update(bench, "img:2")
     obey(bench, steps=3)
-    (new,) = bench.live()
+    (new,) = bench.list_live_tasks()
     bench.set_state(new, FAILED)
     bench.run(3)
     assert status(bench)[0] == UpdateState.UPDATING
@@ -334,10 +341,10 @@ def test_a_task_that_fails_before_it_is_started_frees_its_worker():
     bench.put(replace(bench.task(new.id), desired_state=TaskState.REMOVE))
     bench.set_state(bench.task("t1"), SHUTDOWN)
     bench.run(1)
-    assert [t.slot for t in bench.live() if image(t) == "img:2"] == [2]
+    assert [t.slot for t in bench.list_live_tasks() if image(t) == "img:2"] == [2]
 
 
-def rolling_back(rollback_action: FailureAction) -> Bench:
+def rolling_back(rollback_action: FailureAction) -> ControlLoopHarness:
     """Two slots are updated at once; when the first fails the second has to be rolled back."""
     bench = running(
         update=UpdateConfig(parallelism=2, failure_action=FailureAction.ROLLBACK),
@@ -364,7 +371,7 @@ def test_rep24_a_failing_update_is_rolled_back():
     assert images(bench) == ["img:1"] * 4
 
 
-def fail_everything(bench: Bench) -> None:
+def fail_everything(bench: ControlLoopHarness) -> None:
     """Every task that comes up from now on fails, whatever its image, one after the other."""
     for _ in range(300):
         for one in bench.tasks():
@@ -434,7 +441,7 @@ def test_removing_the_service_ends_its_update():
     bench.delete(Service, "web")
     obey(bench, steps=200)
     assert bench.timers == {}
-    assert bench.live() == []
+    assert bench.list_live_tasks() == []
 
 
 def test_a_large_update_is_written_in_batches():

@@ -15,7 +15,7 @@ from simswarm.swarm.model.volumes import (
     VolumeInfo,
     VolumeSpec,
 )
-from tests.swarm.manager.orchestrator.harness import Bench, service, task
+from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, service, task
 
 RUNNING, REJECTED = TaskState.RUNNING, TaskState.REJECTED
 
@@ -33,14 +33,14 @@ def having(id: str, volume_id: str, **fields) -> Task:
     return task(id, service(), node_id="n1", volumes=(attached,), **fields)
 
 
-def started(*items) -> Bench:
-    bench = Bench()
+def started(*items) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(*items)
     bench.start(VolumeEnforcer(bench.lead()))
     return bench
 
 
-def rejected(bench: Bench) -> list[str]:
+def rejected(bench: ControlLoopHarness) -> list[str]:
     return [one.id for one in bench.tasks() if one.status.state == REJECTED]
 
 

@@ -9,7 +9,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import NotLeader
 from simswarm.swarm.manager.work_queue import MAX_BATCH_BYTES, Batch, Leadership, StagedLoop
 from simswarm.swarm.store import ObjectChange, Store
-from tests.swarm.manager.orchestrator.harness import START, Bench, service, spec, task
+from tests.swarm.manager.orchestrator.harness import START, ControlLoopHarness, service, spec, task
 
 WEB = service()
 
@@ -106,7 +106,7 @@ def test_a_queued_write_of_a_closed_queue_does_nothing():
 
 
 def test_a_batch_is_full_by_number():
-    bench = Bench()
+    bench = ControlLoopHarness()
     sizes: list[int] = []
 
     def fill(tx) -> None:
@@ -121,7 +121,7 @@ def test_a_batch_is_full_by_number():
 
 
 def test_a_batch_is_full_by_size():
-    bench = Bench()
+    bench = ControlLoopHarness()
     large = task("t", WEB, spec=spec(image="x" * 100_000))
 
     def fill(tx) -> None:
@@ -135,7 +135,7 @@ def test_a_batch_is_full_by_size():
 
 
 def test_an_empty_batch_takes_any_item():
-    bench = Bench()
+    bench = ControlLoopHarness()
 
     def ask(tx) -> None:
         batch = Batch(tx)

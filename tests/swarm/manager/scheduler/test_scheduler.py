@@ -34,20 +34,20 @@ from simswarm.swarm.model.specs import (
     Resources,
 )
 from simswarm.swarm.store import Created
-from tests.swarm.manager.orchestrator.harness import Bench, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, node, service, spec, task
 
 PENDING, ASSIGNED, RUNNING = TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 SHUTDOWN, FAILED = TaskState.SHUTDOWN, TaskState.FAILED
 
 
-def started(*items: object) -> Bench:
-    bench = Bench()
+def started(*items: object) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(*items)
     bench.start(Scheduler(bench.lead()))
     return bench
 
 
-def settle(bench: Bench) -> None:
+def settle(bench: ControlLoopHarness) -> None:
     bench.run(0.2)
     scheduler = bench.loops["scheduler"]
     assert isinstance(scheduler, Scheduler)
@@ -59,11 +59,11 @@ def pending(of: Service, *numbers: int, **fields: object) -> list[Task]:
     return [task(f"{of.id}.{n:03}", of, n, **fields) for n in numbers]
 
 
-def places(bench: Bench, service_id: str = "web") -> Counter[str]:
+def places(bench: ControlLoopHarness, service_id: str = "web") -> Counter[str]:
     return Counter(t.node_id for t in bench.tasks() if t.service_id == service_id and t.node_id)
 
 
-def error(bench: Bench, id: str) -> str:
+def error(bench: ControlLoopHarness, id: str) -> str:
     assert bench.task(id).status.state == PENDING
     return bench.task(id).status.error
 

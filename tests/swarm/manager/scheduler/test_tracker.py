@@ -13,7 +13,7 @@ from simswarm.swarm.manager.scheduler.tracker import Tracker
 from simswarm.swarm.model.objects import Node, Task, TaskState
 from simswarm.swarm.model.specs import GenericResource, Resources
 from simswarm.swarm.store import Change, Tx
-from tests.swarm.manager.orchestrator.harness import Bench, node, service, spec, task
+from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, node, service, spec, task
 
 LIVE = [TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING]
 LATER = [*LIVE, TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED]
@@ -35,7 +35,7 @@ operations = st.lists(
 class Follower:
     """A tracker that watches a store."""
 
-    def __init__(self, bench: Bench) -> None:
+    def __init__(self, bench: ControlLoopHarness) -> None:
         self.tracker = Tracker()
         self._bench = bench
         self.tracker.load(bench.store, 0)
@@ -90,7 +90,7 @@ def carry_out(tx: Tx, kind: str, number: int, choice: int, node_id: str) -> None
 
 @given(operations)
 def test_incremental_tracking_equals_a_full_load(steps):
-    bench = Bench()
+    bench = ControlLoopHarness()
     bench.load(node("n1", resources=OFFER), node("n2", resources=OFFER), WEB)
     follower = Follower(bench)
     bench.store.watch(follower)

@@ -21,7 +21,7 @@ from simswarm.swarm.model.volumes import (
     VolumeSpec,
     is_reachable,
 )
-from tests.swarm.manager.orchestrator.harness import Bench, node, service, task
+from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, node, service, task
 
 PENDING, ASSIGNED, RUNNING = TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 PUBLISHED = PublishState.PUBLISHED
@@ -43,22 +43,22 @@ def waiting(of: Service, slot: int = 1, **fields) -> Task:
     return task(f"{of.id}.{slot}", of, slot, state=PENDING, **fields)
 
 
-def started(*items) -> Bench:
-    bench = Bench()
+def started(*items) -> ControlLoopHarness:
+    bench = ControlLoopHarness()
     bench.load(*items)
     bench.start(Scheduler(bench.lead()))
     return bench
 
 
-def settle(bench: Bench) -> None:
+def settle(bench: ControlLoopHarness) -> None:
     bench.run(0.3)
 
 
-def had(bench: Bench, id: str) -> list[str]:
+def had(bench: ControlLoopHarness, id: str) -> list[str]:
     return [one.id for one in bench.task(id).volumes]
 
 
-def publications(bench: Bench, id: str) -> dict[str, PublishState]:
+def publications(bench: ControlLoopHarness, id: str) -> dict[str, PublishState]:
     found = bench.store.get(Volume, id)
     assert found is not None
     return {publication.node_id: publication.state for publication in found.publications}
