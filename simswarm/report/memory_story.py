@@ -1,4 +1,4 @@
-"""Describes the trace records about memory, for the story and for the path of a task."""
+"""Describes an OOM kill, for the story and for the path of a task."""
 
 from __future__ import annotations
 
@@ -34,10 +34,3 @@ def describe_oom_kill(record: TraceRecord) -> str:
         f"{record.node} is out of memory ({limit}): the kernel kills {victim}, which uses "
         f"{format_size(record.get('used'))}" + (f"; also in use: {others}" if others else "")
     )
-
-
-def describe_other_memory_usage(record: TraceRecord) -> str:
-    """Describe a `memory.fault` record."""
-    if used := record.get("used"):
-        return f"other processes on {record.node} use {format_size(used)} of memory"
-    return f"other processes on {record.node} have freed their memory"

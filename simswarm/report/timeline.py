@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from simswarm.report.canvas import Canvas
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.history import RunHistory, ServiceCount
-from simswarm.report.story import describe_fault_span, truncate_to_one_line
+from simswarm.report.sentences import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.image_names import shorten_digest

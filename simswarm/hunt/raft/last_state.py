@@ -12,7 +12,7 @@ from simswarm.hunt.raft.clients import Clients, Exchange
 from simswarm.hunt.raft.kv_state_machine import APPEND, WRITE, Done, Expired, Redirect
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import member_name
-from simswarm.report.story import truncate_to_one_line
+from simswarm.report.sentences import truncate_to_one_line
 from simswarm.report.viewer.steps import DOWN, NodeState
 from simswarm.swarm.raft import Raft, Role
 from simswarm.swarm.wire.summaries import summarize_membership

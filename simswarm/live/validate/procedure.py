@@ -40,7 +40,7 @@ from simswarm.live.validate.validation import (
     evaluate,
 )
 from simswarm.parallel.executor import create_process_pool
-from simswarm.report.story import format_span
+from simswarm.report.sentences import format_span
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import format_changes

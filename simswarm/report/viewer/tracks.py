@@ -14,7 +14,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.report.history import RunHistory
 from simswarm.report.links import LINK_KINDS, FaultyLinks
-from simswarm.report.story import describe_disk_problems
+from simswarm.report.sentences import describe_disk_problems
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord

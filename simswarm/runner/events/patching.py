@@ -18,7 +18,7 @@ from functools import partial
 from typing import TypeAlias
 
 from simswarm.docker.client import Done
-from simswarm.report.story import format_span
+from simswarm.report.sentences import format_span
 from simswarm.runner.events.client import Clients
 from simswarm.runner.events.operator import set_availability
 from simswarm.runner.state.view import ClusterView
