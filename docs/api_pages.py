@@ -39,7 +39,7 @@ WITHOUT_CONSTRUCTOR = {
     "simswarm.gossip.MemberObserver",
     "simswarm.gossip.TableObserver",
     "simswarm.lab.Node",
-    "simswarm.report.figure.Drawing",
+    "simswarm.report.plots.figure.Drawing",
     "simswarm.report.viewer.page.Page",
     "simswarm.runner.environment.SwarmEnvironment",
     "simswarm.runner.results.run.Trace",

@@ -19,8 +19,8 @@ from simswarm.analysis.sweep.job import BUG, Cell, Job, run_job
 from simswarm.analysis.sweep.sweep import sample
 from simswarm.files.userfiles import write_file
 from simswarm.parallel.executor import create_process_pool
-from simswarm.report.figure import COLOURS, FAULT, Drawing, new_figure
-from simswarm.report.sample import Sample, format_bound
+from simswarm.report.plots.figure import COLOURS, FAULT, Drawing, new_figure
+from simswarm.report.plots.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from tools.origin import ROOT, written_by

@@ -37,7 +37,7 @@ from simswarm.live.compare.steps import (
     parse_label_changes,
 )
 from simswarm.live.compare.tolerances import POLL, TIME_PRECISION
-from simswarm.report.knowledge import Periods
+from simswarm.report.facts.knowledge import Periods
 from simswarm.swarm.base.errors import ScenarioError
 
 FAULTS = {

@@ -121,7 +121,7 @@ def _explain_request(bundle: str, number: str, strategy: str | None) -> None:
 
 
 def _print_explanation(explanation: Explanation) -> None:
-    from simswarm.report.service_story import SHORT_ID_LENGTH
+    from simswarm.report.story.service_story import SHORT_ID_LENGTH
     from simswarm.report.task_path import format_task_path
 
     where = f" on {explanation.node}" if explanation.node else ""

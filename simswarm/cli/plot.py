@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from simswarm.analysis.sweep.table import Table
-    from simswarm.report.figure import Drawing
+    from simswarm.report.plots.figure import Drawing
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.journal import Row
     from simswarm.scenario.model import Scenario
@@ -96,7 +96,7 @@ def plot(
         simswarm plot last --kind requests --out requests.pdf
         simswarm plot last --by cluster.managers
     """
-    from simswarm.report.figure import list_default_files, list_figure_files
+    from simswarm.report.plots.figure import list_default_files, list_figure_files
 
     try:
         files = None if out is None else list_figure_files(out)
@@ -137,7 +137,7 @@ def _resolve_source(source: Path) -> Path:
 
 
 def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tuple[str, Drawing]:
-    from simswarm.report.sample import build_censoring_notes
+    from simswarm.report.plots.sample import build_censoring_notes
 
     table = _read_table(folder)
     if not table.measures:
@@ -175,7 +175,7 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
 
 def _read_table(folder: Path) -> Table:
     from simswarm.analysis.sweep.table import Table
-    from simswarm.report.figure import read_csv
+    from simswarm.report.plots.figure import read_csv
 
     path = folder / "runs.csv"
     if not path.exists():
@@ -227,7 +227,7 @@ def _read_scenario(folder: Path) -> Scenario | None:
 
 def _plot_topology(source: Path) -> Drawing:
     from simswarm.cli.bundles import open_bundle
-    from simswarm.report.topology import plot_topology
+    from simswarm.report.plots.topology import plot_topology
     from simswarm.scenario.loading.load import load_locked, load_scenario
 
     if source.suffix in (".yaml", ".yml"):
@@ -238,7 +238,7 @@ def _plot_topology(source: Path) -> Drawing:
 def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import count_requests, open_bundle, translate_bundle_errors
     from simswarm.cli.options import parse_time_option
-    from simswarm.report.plots import PLOTS
+    from simswarm.report.plots.kinds import PLOTS
 
     opened = open_bundle(str(bundle))
     if kind == "requests":

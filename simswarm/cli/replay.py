@@ -15,7 +15,7 @@ from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_functi
 from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
-    from simswarm.report.story import Line
+    from simswarm.report.story.story import Line
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.run import Run
     from simswarm.runner.runner import ScenarioRunner
@@ -184,7 +184,7 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
     The story dates a failure at the time when the request was sent, so a second replay continues
     until the outcomes are known.
     """
-    from simswarm.report.story import Story
+    from simswarm.report.story.story import Story
     from simswarm.runner.seek import replay_until
     from simswarm.runner.traffic.outages import RECOVERED
 

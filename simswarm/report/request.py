@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
-from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
-from simswarm.report.failure_causes import describe_cause
-from simswarm.report.history import RunHistory
+from simswarm.report.facts.dropped_nodes import describe_dropped_nodes, reword_error
+from simswarm.report.facts.failure_causes import describe_cause
+from simswarm.report.facts.history import RunHistory
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from simswarm.docker.units import format_size, truncate_with_ellipsis
-from simswarm.report.history import FaultSpan
-from simswarm.report.links import MILLION, describe_affected_traffic
+from simswarm.report.facts.history import FaultSpan
+from simswarm.report.facts.links import MILLION, describe_affected_traffic
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.trace import TraceRecord
 

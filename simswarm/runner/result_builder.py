@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
-from simswarm.report.history import RunHistory
-from simswarm.report.left_data import find_left_behind_data
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.left_data import find_left_behind_data
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.initial_stacks import InitialStacks
 from simswarm.runner.options import RunOptions

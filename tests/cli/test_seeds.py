@@ -8,7 +8,7 @@ import simswarm
 from simswarm import lab
 from simswarm.cli.app import run
 from simswarm.files.problems import ScenarioErrors
-from simswarm.report.figure import read_csv
+from simswarm.report.plots.figure import read_csv
 
 SCENARIO = """\
 simswarm: 1

@@ -10,7 +10,7 @@ import pytest
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.analysis.sweep.table import Table
 from simswarm.cli.app import run
-from simswarm.report.figure import read_csv
+from simswarm.report.plots.figure import read_csv
 from simswarm.scenario.loading.load import load_scenario
 
 REPLICAS = "services.api.deploy.replicas"

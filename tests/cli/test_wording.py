@@ -9,8 +9,8 @@ import pytest
 import simswarm
 from simswarm.cli import show
 from simswarm.cli.app import run
-from simswarm.report.history import RunHistory
-from simswarm.report.timeline import build_event_labels
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.plots.timeline import build_event_labels
 from simswarm.scenario.assumptions import Assumption, format_assumption_report
 from simswarm.scenario.loading.load import check
 

@@ -22,7 +22,7 @@ from simswarm.analysis.sweep.job import run_job
 from simswarm.analysis.sweep.notes import list_checks_not_passed
 from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run as run_command
-from simswarm.report.history import RunHistory
+from simswarm.report.facts.history import RunHistory
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, Instant

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.report.band import plot_percentile_band
-from simswarm.report.sample import Limit, Sample
+from simswarm.report.plots.band import plot_percentile_band
+from simswarm.report.plots.sample import Limit, Sample
 
 THREE = Sample((1.0, 2.0, 3.0))
 SIX = Sample((1.0, 2.0, 3.0, 4.0, 5.0, 6.0))

@@ -6,8 +6,8 @@ from itertools import pairwise
 
 import pytest
 
-from simswarm.report.band import plot_percentile_band
-from simswarm.report.sample import Sample
+from simswarm.report.plots.band import plot_percentile_band
+from simswarm.report.plots.sample import Sample
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,12 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.report.command_output import MAX_LINES, MAX_TOTAL_LINES, MAX_WIDTH, OutputLimiter
+from simswarm.report.story.command_output import (
+    MAX_LINES,
+    MAX_TOTAL_LINES,
+    MAX_WIDTH,
+    OutputLimiter,
+)
 from simswarm.report.viewer import RunDataBuilder
 
 SCENARIO = """\

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.report.timeline import ExposureSpan, find_exposure_spans, plot_secret_exposure
+from simswarm.report.plots.timeline import ExposureSpan, find_exposure_spans, plot_secret_exposure
 from tests.report.records import record
 
 RECORDS = [

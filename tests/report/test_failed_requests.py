@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from simswarm.report.plots.timeline import plot_failed_requests
 from simswarm.report.request import explain_request
-from simswarm.report.timeline import plot_failed_requests
 from tests.report.records import record
 
 

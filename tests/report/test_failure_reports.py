@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.report.request import explain_request
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.scenario.loading.load import resolve_scenario
 from tests.report.test_recovery_story import FLOW, record
 

@@ -4,8 +4,8 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.report.figure import read_csv
-from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
+from simswarm.report.plots.figure import read_csv
+from simswarm.report.plots.gossip import plot_node_views, plot_propagation, plot_stale_entries
 from simswarm.swarm.base.errors import InvalidSpec
 from tests.report.records import record
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.report.history import RunHistory
+from simswarm.report.facts.history import RunHistory
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 from tests.report.records import record

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 
 import simswarm
 from simswarm.cli.show import format_impact, print_impact
-from simswarm.report.history import Impact, Period, RunHistory
+from simswarm.report.facts.history import Impact, Period, RunHistory
 from simswarm.report.impact import ASCII, UNICODE, format_impact_table
 from simswarm.report.viewer.run_data import RunDataBuilder
 from simswarm.runner.options import RunOptions

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.report.outage_times import OutageDater
+from simswarm.report.facts.outage_times import OutageDater
 from simswarm.report.viewer.calls import build_call_graph
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import MILLISECOND, SECOND

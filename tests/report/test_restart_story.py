@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 import simswarm
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 
 NO_RESTART = "restart_policy: {condition: none}"
 

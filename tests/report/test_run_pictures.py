@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.report.figure import read_csv
-from simswarm.report.history import RunHistory
-from simswarm.report.timeline import (
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.plots.figure import read_csv
+from simswarm.report.plots.timeline import (
     build_event_labels,
     plot_raft_roles,
     plot_running_tasks,

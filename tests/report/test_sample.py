@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simswarm.report.figure import read_csv
-from simswarm.report.sample import Sample, compute_wilson_interval, ecdf
+from simswarm.report.plots.figure import read_csv
+from simswarm.report.plots.sample import Sample, compute_wilson_interval, ecdf
 
 seconds = st.floats(0.001, 1000, allow_nan=False)
 

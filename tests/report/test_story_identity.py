@@ -9,7 +9,7 @@ import pytest
 import simswarm
 from simswarm.cli.replay import _print_swarm_state_at
 from simswarm.cli.state import state
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.report.task_path import TaskPaths
 from simswarm.report.viewer.tracks import Tracks
 from simswarm.runner.seek import replay_until

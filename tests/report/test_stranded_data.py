@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.report.left_data import LeftBehindDataFinder
+from simswarm.report.facts.left_data import LeftBehindDataFinder
 from simswarm.swarm.base.trace import create_trace_record
 from simswarm.swarm.model.specs import Mount
 from simswarm.swarm.model.volumes import NodeData, find_node_local_data

@@ -7,8 +7,8 @@ import pytest
 import simswarm
 from simswarm.analysis.explain import explain_task
 from simswarm.check.invariant import Invariant
-from simswarm.report.history import RunHistory
-from simswarm.report.timeline import build_event_labels
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.plots.timeline import build_event_labels
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.bundle import Bundle, find_first_difference

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.report.sample import Sample
+from simswarm.report.plots.sample import Sample
 from tools.convergence_time import LIMIT, PANELS, Point, draw, measure, page, table
 
 LOSSY = Point(loss=50)

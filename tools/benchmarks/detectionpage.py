@@ -13,7 +13,7 @@ from io import StringIO
 from pathlib import Path
 
 from simswarm.hunt.mutants import Mutant
-from simswarm.report.sample import ecdf
+from simswarm.report.plots.sample import ecdf
 from tools.benchmarks.catalogues import Catalogue, is_safety
 from tools.benchmarks.controlpage import Control
 from tools.benchmarks.journal import Journal, Searched

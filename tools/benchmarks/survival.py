@@ -22,7 +22,7 @@ import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from simswarm.report.sample import Sample
+from simswarm.report.plots.sample import Sample
 
 LEVEL = 0.95
 _TAIL = (1 - LEVEL) / 2

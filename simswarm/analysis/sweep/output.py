@@ -18,7 +18,7 @@ from simswarm.analysis.sweep.checks import CheckResult
 from simswarm.analysis.sweep.job import COUNTS
 from simswarm.analysis.sweep.sweep import CellSummary
 from simswarm.report.pipeline import CiOutcome, Status
-from simswarm.report.sample import Sample, build_censoring_notes, format_bound
+from simswarm.report.plots.sample import Sample, build_censoring_notes, format_bound
 from simswarm.swarm.base.words import plural
 
 GAP = "  "

@@ -25,7 +25,7 @@ from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import Phase
 from simswarm.live.compare.steps import FAULT_VERBS, ScenarioStep
 from simswarm.live.compare.tolerances import TIME_PRECISION
-from simswarm.report.knowledge import Periods
+from simswarm.report.facts.knowledge import Periods
 
 FAILED_REQUESTS = "failed requests"
 PROPAGATION_SECONDS = 2.0

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from simswarm.report.knowledge import Periods, TaskListings
+from simswarm.report.facts.knowledge import Periods, TaskListings
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import INGRESS
 

@@ -20,7 +20,7 @@ from simswarm.live.compare.steps import (
     parse_command_steps,
     parse_label_changes,
 )
-from simswarm.report import knowledge
+from simswarm.report.facts import knowledge
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND

@@ -9,7 +9,7 @@ from simswarm.live.compare.tolerances import EXACT
 from simswarm.live.validate.prediction import Cell, Measure, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS
 from simswarm.live.validate.validation import MORE_SEEDS, Validation
-from simswarm.report.sample import format_bound
+from simswarm.report.plots.sample import format_bound
 from simswarm.swarm.base.words import plural
 
 MAX_FACTS = 5

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 from simswarm.docker.units import truncate_with_ellipsis
-from simswarm.report.history import RunHistory
+from simswarm.report.facts.history import RunHistory
 from simswarm.report.task_path.path import PathStep, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from simswarm.report.memory_story import describe_oom_kill
 from simswarm.report.sentences import describe_crash, format_span
-from simswarm.report.service_story import SHORT_ID_LENGTH, describe_overload
+from simswarm.report.story.memory_story import describe_oom_kill
+from simswarm.report.story.service_story import SHORT_ID_LENGTH, describe_overload
 from simswarm.report.task_path.context import SwarmContext
 from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.report.task_path.path import (

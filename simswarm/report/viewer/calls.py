@@ -14,9 +14,9 @@ from itertools import pairwise
 from statistics import mean
 from typing import Literal, NamedTuple, TypeAlias
 
-from simswarm.report.failure_causes import describe_cause
-from simswarm.report.history import RunHistory
-from simswarm.report.outage_times import OutageDater
+from simswarm.report.facts.failure_causes import describe_cause
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.outage_times import OutageDater
 from simswarm.report.viewer.tracks import Track, to_milliseconds
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from simswarm.report.left_data import LeftBehindDataFinder
+from simswarm.report.facts.left_data import LeftBehindDataFinder
 from simswarm.swarm.base.trace import TraceRecord
 
 StoredData = tuple[tuple[str, str], ...]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simswarm.report.service_story import SHORT_ID_LENGTH
+from simswarm.report.story.service_story import SHORT_ID_LENGTH
 from simswarm.report.task_path import PathStep, Progress, TaskPaths, describe_step
 from simswarm.swarm.base.time import MILLISECOND
 

@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from simswarm.report.history import RunHistory
-from simswarm.report.links import LINK_KINDS, FaultyLinks
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
 from simswarm.report.sentences import describe_disk_problems
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant

@@ -7,7 +7,7 @@ Invariants:
     I2. A patch is complete only when all of its nodes are done; `after: ID` counts from then.
     I3. Two patches never work on the same node at the same time.
 
-Readiness is defined in `state/waiting.py`. `report/patch_story.py` describes the steps for users.
+Readiness is defined in `state/waiting.py`. `report/story/patch_story.py` describes the steps.
 """
 
 from __future__ import annotations

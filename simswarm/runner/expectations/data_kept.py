@@ -7,7 +7,7 @@ there, which is not what its predecessor wrote to. Two servers in one directory 
 expectation. Tasks that are named after their nodes may exchange nodes, because their slots mean
 nothing to them.
 
-The warnings about data left behind, which every run gets, come from `report/left_data.py`.
+Every run also gets warnings about data left behind, from `report/facts/left_data.py`.
 """
 
 from __future__ import annotations

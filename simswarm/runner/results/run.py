@@ -47,8 +47,8 @@ from simswarm.worlds.sim.digest import Checkpoint
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from simswarm.report.figure import Drawing
-    from simswarm.report.story import Line
+    from simswarm.report.plots.figure import Drawing
+    from simswarm.report.story.story import Line
     from simswarm.report.viewer import Page, Recording
 
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
@@ -105,10 +105,10 @@ class Trace(tuple[TraceRecord, ...]):
         Raises:
             InvalidSpec: The kind is unknown.
         """
-        from simswarm.report.plots import PLOTS
+        from simswarm.report.plots.kinds import PLOTS
 
         if kind == "topology":
-            from simswarm.report.topology import plot_topology
+            from simswarm.report.plots.topology import plot_topology
 
             return plot_topology(cluster, ax=ax)
         if kind not in PLOTS:
@@ -220,7 +220,7 @@ class Run:
 
     def _story_lines(self) -> list[Line]:
         """Return the lines of the run's narrative summary, each with its time and cause."""
-        from simswarm.report.story import Story
+        from simswarm.report.story.story import Story
 
         return Story(self.scenario).tell(self._records)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from simswarm.report.left_data import find_left_behind_data
+from simswarm.report.facts.left_data import find_left_behind_data
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.state.shortages import describe_state, find_shortages, format_name
 from simswarm.runner.verdict.facts import RunFacts

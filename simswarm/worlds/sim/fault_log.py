@@ -1,8 +1,8 @@
 """Records in the trace when each fault begins and ends, for simulated and live worlds alike.
 
 Only a world knows when a fault stops having an effect: a crash ends a pause, and a partition ends
-when its last link is healed. The world therefore states it, and `report/history.py` only pairs the
-records `fault.begin` and `fault.end` by their id.
+when its last link is healed. The world therefore states it, and `report/facts/history.py` only
+pairs the records `fault.begin` and `fault.end` by their id.
 
 Invariant: `fault.begin` follows the record that describes the fault, such as `disk.fault`.
 """

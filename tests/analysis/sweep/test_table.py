@@ -12,8 +12,8 @@ import pytest
 import simswarm
 from simswarm.analysis.sweep.table import Table
 from simswarm.cli.app import run
-from simswarm.report.figure import read_csv
-from simswarm.report.sample import Sample
+from simswarm.report.plots.figure import read_csv
+from simswarm.report.plots.sample import Sample
 from simswarm.swarm.base.errors import ScenarioError
 
 SCENARIO = """

@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.sweep.notes import describe_run
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.report.task_path.follower import TaskPaths
 from simswarm.report.viewer.tracks import MemoryView, Tracks
 from simswarm.scenario.loading.load import load_scenario

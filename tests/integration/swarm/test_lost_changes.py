@@ -7,7 +7,7 @@ import pytest
 import simswarm
 from simswarm.analysis.explain import explain_task
 from simswarm.cli.explain import _print_explanation
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
 
 pytestmark = pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.hunt.determinism import verify_determinism
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.runner.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 from simswarm.swarm.model.expansion import expand_payload_template

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as cli
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run

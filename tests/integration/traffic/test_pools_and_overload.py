@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.report.task_path.follower import TaskPaths
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play

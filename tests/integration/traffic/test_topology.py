@@ -9,9 +9,9 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as cli
-from simswarm.report.figure import read_csv
-from simswarm.report.links import FaultyLinks
-from simswarm.report.story import Story
+from simswarm.report.facts.links import FaultyLinks
+from simswarm.report.plots.figure import read_csv
+from simswarm.report.story.story import Story
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import check, load_scenario

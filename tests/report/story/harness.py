@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import create_trace_record
 

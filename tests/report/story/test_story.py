@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.report.sentences import format_span
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND

@@ -7,7 +7,7 @@ import json
 import pytest
 
 import simswarm
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.report.viewer import RunDataBuilder, build_host_page
 from simswarm.swarm.base.time import SECOND
 

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.replay import _print_swarm_state_at
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
 
 pytestmark = pytest.mark.slow

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.analysis.sweep.notes import describe_run
-from simswarm.report.story import Story
+from simswarm.report.story.story import Story
 
 pytestmark = pytest.mark.slow
 

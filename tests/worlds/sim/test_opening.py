@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.report.knowledge import TaskListings
+from simswarm.report.facts.knowledge import TaskListings
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace

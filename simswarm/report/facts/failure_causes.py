@@ -6,7 +6,7 @@ managers have told to stop but whose container still serves, such as one beyond 
 
 from __future__ import annotations
 
-from simswarm.report.history import RunHistory
+from simswarm.report.facts.history import RunHistory
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 

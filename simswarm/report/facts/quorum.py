@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from simswarm.report.history import RunHistory
-from simswarm.report.links import LINK_KINDS, FaultyLinks
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
 from simswarm.swarm.base.trace import TraceRecord
 
 

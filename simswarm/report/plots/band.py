@@ -15,9 +15,9 @@ from itertools import pairwise
 from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
 
-from simswarm.report.canvas import Canvas, measure_text
-from simswarm.report.figure import Cell, Drawing
-from simswarm.report.sample import (
+from simswarm.report.plots.canvas import Canvas, measure_text
+from simswarm.report.plots.figure import Cell, Drawing
+from simswarm.report.plots.sample import (
     ALL_RUNS,
     Limit,
     Sample,

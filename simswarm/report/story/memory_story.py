@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.docker.units import format_size
-from simswarm.report.service_story import format_task_name
+from simswarm.report.story.service_story import format_task_name
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from textwrap import wrap
 from typing import TYPE_CHECKING
 
-from simswarm.report.figure import Cell, Drawing, get_line_style, new_figure
+from simswarm.report.plots.figure import Cell, Drawing, get_line_style, new_figure
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:

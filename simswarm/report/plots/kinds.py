@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from simswarm.report.figure import Drawing
-from simswarm.report.gossip_plots import plot_node_views, plot_propagation, plot_stale_entries
-from simswarm.report.timeline import (
+from simswarm.report.plots.figure import Drawing
+from simswarm.report.plots.gossip import plot_node_views, plot_propagation, plot_stale_entries
+from simswarm.report.plots.timeline import (
     plot_failed_requests,
     plot_raft_roles,
     plot_running_tasks,

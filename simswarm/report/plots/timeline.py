@@ -4,7 +4,7 @@ Periods with an active fault are shaded. A node loses a secret together with its
 crashes. Managers keep all secrets encrypted in their store, but the plot shows a secret on a
 manager only if it was delivered for a task there.
 
-The faults, the roles, the secrets and the counts of containers come from `history.py`.
+The faults, the roles, the secrets and the counts of containers come from `report/facts/history.py`.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from operator import attrgetter
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
 
-from simswarm.report.canvas import Canvas
-from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
-from simswarm.report.history import RunHistory, ServiceCount
+from simswarm.report.facts.history import RunHistory, ServiceCount
+from simswarm.report.plots.canvas import Canvas
+from simswarm.report.plots.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.sentences import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Literal, TypeAlias
 
-from simswarm.report.history import MemorySpan, RunHistory
+from simswarm.report.facts.history import MemorySpan, RunHistory
 from simswarm.swarm.base.trace import TraceRecord
 
 Status: TypeAlias = Literal["listed", "stale", "missing"]

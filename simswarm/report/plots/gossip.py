@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from itertools import accumulate
 from typing import TYPE_CHECKING
 
-from simswarm.report.canvas import Canvas
-from simswarm.report.figure import COLOURS, Cell, Drawing, get_line_style
-from simswarm.report.knowledge import ListedTask, Periods, Status, TaskListings
-from simswarm.report.timeline import mark_events
+from simswarm.report.facts.knowledge import ListedTask, Periods, Status, TaskListings
+from simswarm.report.plots.canvas import Canvas
+from simswarm.report.plots.figure import COLOURS, Cell, Drawing, get_line_style
+from simswarm.report.plots.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.trace import TraceRecord
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import networkx as nx
 
-from simswarm.report.canvas import Canvas
-from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing
+from simswarm.report.plots.canvas import Canvas
+from simswarm.report.plots.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.scenario.model import Cluster
 from simswarm.swarm.base.time import format_duration
 from simswarm.worlds.sim.network.topology import PhysicalLink, PhysicalNetwork

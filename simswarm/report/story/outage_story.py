@@ -4,7 +4,7 @@ Outages are detected in `runner/traffic/outages.py`, which ends one after a few 
 failure. If only some requests fail, such a gap can be chance; the story then reports a single
 outage.
 
-A single request is explained in `request.py`.
+A single request is explained in `report/request.py`.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from simswarm.report.dropped_nodes import describe_dropped_nodes, reword_error
-from simswarm.report.failure_causes import describe_cause
-from simswarm.report.history import RunHistory
-from simswarm.report.outage_times import OutageDater
+from simswarm.report.facts.dropped_nodes import describe_dropped_nodes, reword_error
+from simswarm.report.facts.failure_causes import describe_cause
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.outage_times import OutageDater
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import Flow, list_flow_names
