@@ -10,7 +10,7 @@ import simswarm
 from simswarm.report.request import explain_request
 from simswarm.report.story.story import Story
 from simswarm.scenario.loading.load import resolve_scenario
-from tests.report.test_recovery_story import FLOW, record
+from tests.report.story.test_recovery_story import FLOW, record
 
 SWARM_UP = record(0, "swarm.up", leader="m1", term=1)
 
