@@ -10,18 +10,18 @@ import simswarm
 from simswarm.report.request import explain_request
 from simswarm.report.story.story import Story
 from simswarm.scenario.loading.load import resolve_scenario
-from tests.report.story.test_recovery_story import FLOW, record
+from tests.report.records import FLOW, manager_record
 
-SWARM_UP = record(0, "swarm.up", leader="m1", term=1)
+SWARM_UP = manager_record(0, "swarm.up", leader="m1", term=1)
 
 
 def episode(start, failed, duration):
     end = start + duration
     return [
-        record(start, "traffic.state", **FLOW, state="failing", message="refused", age=0),
-        record(start, "request.failed", **FLOW, error="refused", duration=0),
-        record(end, "request.failed", **FLOW, error="refused", duration=0),
-        record(
+        manager_record(start, "traffic.state", **FLOW, state="failing", message="refused", age=0),
+        manager_record(start, "request.failed", **FLOW, error="refused", duration=0),
+        manager_record(end, "request.failed", **FLOW, error="refused", duration=0),
+        manager_record(
             end + 5, "traffic.state", **FLOW, state="ok", failed=failed, duration=duration, age=4.5
         ),
     ]
@@ -46,7 +46,7 @@ def test_a_chance_gap_does_not_split_a_partial_outage():
     [
         [*episode(10, 95, 50), *episode(66, 7, 10)],
         [*episode(10, 35, 50), *episode(120, 7, 10)],
-        [*episode(10, 35, 50), record(65.5, "process.pause"), *episode(66, 7, 10)],
+        [*episode(10, 35, 50), manager_record(65.5, "process.pause"), *episode(66, 7, 10)],
     ],
     ids=["nearly all failed", "long gap", "fault in the gap"],
 )
@@ -57,20 +57,20 @@ def test_other_gaps_separate_outages(records):
 @pytest.mark.parametrize(
     ("change", "cause"),
     [
-        (record(3, "expect"), "db has no reachable task"),
-        (record(3, "engine.listen", task="t", listening=False), "db is down"),
-        (record(3, "engine.container", task="t", action="die"), "db is down"),
+        (manager_record(3, "expect"), "db has no reachable task"),
+        (manager_record(3, "engine.listen", task="t", listening=False), "db is down"),
+        (manager_record(3, "engine.container", task="t", action="die"), "db is down"),
     ],
 )
 def test_a_service_is_not_called_down_while_its_container_serves(change, cause):
     failure = {**FLOW, "cause": "db is down", "callee": "db", "callee_down": True}
     request = {"request": 1, "via": "vip", "attempts": 1, "error": "refused", "duration": 0}
     records = [
-        record(1, "engine.container", task="t", service="db", action="start"),
-        record(2, "engine.listen", task="t", listening=True),
+        manager_record(1, "engine.container", task="t", service="db", action="start"),
+        manager_record(2, "engine.listen", task="t", listening=True),
         change,
-        record(5, "traffic.state", **failure, state="failing", message="refused", age=0),
-        record(5, "request.failed", **failure, **request),
+        manager_record(5, "traffic.state", **failure, state="failing", message="refused", age=0),
+        manager_record(5, "request.failed", **failure, **request),
     ]
     assert Story().tell([SWARM_UP, *records])[-1].text.endswith(f"fail: {cause} (refused)")
     assert explain_request(records, 1)[0].endswith(f"because {cause}")

@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
-
-
-def record(seconds, kind, **fields):
-    return TraceRecord(round(seconds * SECOND), "m1", kind, tuple(fields), tuple(fields.values()))
+from tests.report.records import FLOW, manager_record
 
 
 def tell(*records):
-    lines = Story().tell([record(0, "swarm.up", leader="m1", term=1), *records])
+    lines = Story().tell([manager_record(0, "swarm.up", leader="m1", term=1), *records])
     return [(line.t / SECOND, line.text, line.remark) for line in lines[1:]]
 
 
 def call(seconds, event, error=None):
-    return record(seconds, "call", method="secret rm key", event=event, error=error)
+    return manager_record(seconds, "call", method="secret rm key", event=event, error=error)
 
 
 def test_a_success_is_reported_once_after_failed_attempts_of_the_same_event():
@@ -28,20 +24,19 @@ def test_a_success_is_reported_once_after_failed_attempts_of_the_same_event():
     ]
 
 
-FLOW = {"flow": "web", "service": "web"}
 OUTAGE = (
-    record(1, "traffic.state", **FLOW, state="failing", message="refused", age=0),
-    record(1, "request.failed", **FLOW, error="refused", duration=0),
-    record(4, "request.failed", **FLOW, error="refused", duration=0),
+    manager_record(1, "traffic.state", **FLOW, state="failing", message="refused", age=0),
+    manager_record(1, "request.failed", **FLOW, error="refused", duration=0),
+    manager_record(4, "request.failed", **FLOW, error="refused", duration=0),
 )
 
 
 def test_the_story_ends_with_the_last_failure_of_an_outage_that_may_be_over():
     text = "no requests to web have failed since 4.0s, but a recovery isn't confirmed"
-    assert tell(*OUTAGE, record(7, "expect"))[-1] == (7, text, "")
+    assert tell(*OUTAGE, manager_record(7, "expect"))[-1] == (7, text, "")
 
 
 def test_an_outage_that_continues_or_has_ended_gets_no_closing_line():
-    assert tell(*OUTAGE, record(4.5, "expect"))[-1][1] == "requests to web fail: refused"
-    recovery = record(9, "traffic.state", **FLOW, state="ok", failed=2, duration=3, age=4)
-    assert "succeed again" in tell(*OUTAGE, recovery, record(20, "expect"))[-1][1]
+    assert tell(*OUTAGE, manager_record(4.5, "expect"))[-1][1] == "requests to web fail: refused"
+    recovery = manager_record(9, "traffic.state", **FLOW, state="ok", failed=2, duration=3, age=4)
+    assert "succeed again" in tell(*OUTAGE, recovery, manager_record(20, "expect"))[-1][1]
