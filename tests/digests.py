@@ -22,7 +22,7 @@ from pathlib import Path
 
 import msgspec
 
-from simswarm.report.story.story import Line
+from simswarm.report.story.lines import Line
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.model_version import MODEL_VERSION

@@ -15,7 +15,7 @@ from simswarm.cli.strategy import STRATEGY, load_bundle_scenario, warn_if_functi
 from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
-    from simswarm.report.story.story import Line
+    from simswarm.report.story.lines import Line
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.run import Run
     from simswarm.runner.runner import ScenarioRunner

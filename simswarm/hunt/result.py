@@ -37,7 +37,7 @@ from simswarm.hunt.raft.run import (
     play,
 )
 from simswarm.hunt.raft.user_invariant import InvariantFunction
-from simswarm.report.story.story import Line
+from simswarm.report.story.lines import Line
 from simswarm.report.viewer import Recording
 from simswarm.report.viewer.narrative import Transcript, find_last_decisive_steps, narrate
 from simswarm.report.viewer.raft_trace import extract_raft_steps

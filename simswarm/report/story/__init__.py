@@ -1,5 +1,6 @@
 """The story of a run: a chronological list of plain sentences, built from its trace records.
 
-Begin with `story`, which dispatches the records. Each `*_story` module describes one subject, and
-`command_output` selects the output that is shown below a command.
+Begin with `story`, which dispatches the records. `nodes` and the `*_story` modules each describe
+one subject, and `command_output` selects the output that is shown below a command. `lines` keeps
+the resulting lines in order, and attributes them to the scenario's events.
 """

@@ -1,7 +1,7 @@
 """Summarises the `patch` action (rolling maintenance) in three story sentences per node.
 
 These replace the usual sentences about that node. Elections, failing tasks and failing requests are
-still reported by `story.py`.
+still reported by the rest of the story.
 """
 
 from __future__ import annotations

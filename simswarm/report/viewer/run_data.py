@@ -10,7 +10,8 @@ from typing import Any
 from simswarm.report.facts.history import FaultSpan, ServiceSeries
 from simswarm.report.facts.outage_times import OUTAGE_KINDS
 from simswarm.report.sentences import describe_fault_span
-from simswarm.report.story.story import Line, Story
+from simswarm.report.story.lines import Line
+from simswarm.report.story.story import Story
 from simswarm.report.task_path import TaskPaths
 from simswarm.report.viewer.calls import build_call_graph
 from simswarm.report.viewer.path_data import pack_task_paths

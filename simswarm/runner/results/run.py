@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from simswarm.report.plots.figure import Drawing
-    from simswarm.report.story.story import Line
+    from simswarm.report.story.lines import Line
     from simswarm.report.viewer import Page, Recording
 
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.report.story.story import MAX_REPEATS
+from simswarm.report.story.lines import MAX_REPEATS
 from tests.report.story.harness import task, told, waits
 
 
