@@ -109,7 +109,7 @@ events: [{id: crash, at: 1s, crash: leader}]
 expect: [{leader_elected: {after: crash}}]
 """
 TIMEOUT = "cluster.raft.election_tick"
-elections = simswarm.sweep(ELECTION, seeds=15, grid={TIMEOUT: [3, 5, 10, 20]})
+elections = simswarm.sweep(ELECTION, seeds=60, grid={TIMEOUT: [3, 5, 10, 20]})
 election_runs = pd.DataFrame(elections)
 election_times = election_runs.groupby(TIMEOUT)["leader_elected"].agg(["min", "median", "max"])
 election_times.round(1)
