@@ -203,3 +203,10 @@ def test_seeds_sample_the_phase_of_a_long_heartbeat():
 
     # With a fixed phase, the two medians would be half a period apart.
     assert abs(measure("5s") - measure("35s")) < 15
+
+
+@pytest.mark.slow
+def test_a_leader_that_has_just_booted_gets_the_whole_heartbeat_timeout():
+    reboot = {"at": "11s", "crash": "m1", "for": "10s"}
+    cluster = {"dispatcher_heartbeat": "20s", "node": {"boot": "30s"}}
+    assert run(CRASH, reboot, cluster=cluster).verdict == "pass"
