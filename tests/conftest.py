@@ -15,6 +15,8 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
+from simswarm.cli.state import state
+
 # a suite started in the background inherits an ignored SIGINT, and so would every process it starts
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -51,6 +53,11 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 def pytest_collection_finish() -> None:
     """Keep the imported modules and the collected tests out of later searches for garbage."""
     gc.freeze()
+
+
+def pytest_runtest_setup() -> None:
+    """Keep the flags of an earlier test's command, such as `--format json`, out of this test."""
+    state.reset()
 
 
 @pytest.fixture
