@@ -27,13 +27,13 @@ def sh(server, client):
 @pytest.mark.parametrize("stack", STACKS, ids=lambda path: path.stem)
 def test_a_stack_converges_survives_a_second_deploy_and_is_removed(server, sh, stack):
     networks = sh("docker network ls -q")
-    sh(f"docker stack deploy -c {stack} app")
+    sh(f"docker stack deploy -c '{stack}' app")
     server.converge()
     counts = [service["ServiceStatus"] for service in server.get("/services?status=1")]
     assert len(counts) == stack.read_text().count("image:")
     assert all(0 < count["RunningTasks"] == count["DesiredTasks"] for count in counts)
     tasks = sh("docker stack ps -q app")
-    sh(f"docker stack deploy -c {stack} app")
+    sh(f"docker stack deploy -c '{stack}' app")
     server.converge()
     assert sh("docker stack ps -q app") == tasks
     sh("docker stack rm app")
@@ -160,7 +160,7 @@ def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch,
     with served("--set", "cluster.zones=[a, b]", "--set", "cluster.nodes.w2.cpus=1.5") as server:
         server.inject(drain="w3")
         server.inject(promote="w1")  # so it is m4 in the copy
-        lines = [f"docker stack deploy -c {stack} {stack.stem}" for stack in STACKS]
+        lines = [f"docker stack deploy -c '{stack}' {stack.stem}" for stack in STACKS]
         lines += ["docker service create -d --name idle --replicas 0 app"]
         lines += [f"docker context create mine --docker host={server.host()}"]
         server.advance("30s")

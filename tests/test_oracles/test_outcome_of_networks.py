@@ -207,7 +207,7 @@ QUIRKS = {
       deploy: {placement: {constraints: [node.labels.disk == ssd]}, restart_policy: {delay: 0s}}""",
     ),
     "missed gossip keys": swarm(
-        25,
+        22,  # The next rotation ends the quirk.
         "{at: 2s, partition: {groups: [[w1]], only: raft}, for: 17s}",
         cluster="workers: 1, long_timers: {speedup: 5000}",
     ),

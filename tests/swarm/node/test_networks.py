@@ -83,9 +83,10 @@ def test_code_of_gossip_runs_only_if_it_is_on(gossip):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["02-worker-crash", "04-drain"])
 def test_gossip_changes_nothing_in_the_control_plane(name):
+    # Without `until`, only one of the runs would wait for gossip to spread.
+    variants = [{"cluster.gossip": on, "until": "2m"} for on in (False, True)]
     runs = [
-        play(load_scenario(SCENARIOS / f"{name}.yaml", {"cluster.gossip": on}, runnable=True))
-        for on in (False, True)
+        play(load_scenario(SCENARIOS / f"{name}.yaml", keys, runnable=True)) for keys in variants
     ]
     without, others = [
         [record for record in run.trace if not record.kind.startswith(("gossip.", "overlay."))]
