@@ -8,9 +8,11 @@ import sys
 import tomllib
 from pathlib import Path
 
+import grimp
 import pytest
 
 from simswarm.cli.app import COMMANDS
+from simswarm.live.hosts.image import PACKAGE, SOURCES
 from tests.paths import ROOT
 
 
@@ -74,3 +76,11 @@ def test_planted_breaches_are_reported_with_module_and_line(tmp_path):
     assert result.returncode == 1
     report = " ".join(result.stdout.split())  # Long lines are wrapped.
     assert [breach for breach in expected if breach not in report] == []
+
+
+def test_the_sources_in_a_hosts_image_import_only_each_other():
+    graph = grimp.build_graph("simswarm", exclude_type_checking_imports=True, cache_dir=None)
+    files = (path for pattern in SOURCES for path in PACKAGE.glob(pattern) if path.suffix == ".py")
+    names = (".".join(path.relative_to(ROOT).with_suffix("").parts) for path in files)
+    copied = {name.removesuffix(".__init__") for name in names}
+    assert graph.find_upstream_modules("simswarm.worlds.live", as_package=True) - copied == set()
