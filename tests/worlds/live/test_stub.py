@@ -111,6 +111,14 @@ def backend():
         yield server
 
 
+@pytest.fixture
+def closed_port():
+    """A port that refuses connections. It stays bound, so that no stub can be given it."""
+    with socket.socket() as reservation:
+        reservation.bind((HERE, 0))
+        yield reservation.getsockname()[1]
+
+
 def calling(backend, **more):
     callees = {HERE: Callee("db", backend.getsockname()[1])}
     return {"calls": [Call([HERE])], "callees": callees, **more}
@@ -225,8 +233,8 @@ def test_a_failed_call_is_retried_and_then_named(start, backend):
         (Call([HERE, ALSO_HERE], is_kept=True), []),
     ],
 )
-def test_the_first_cause_is_passed_on_by_a_proxy(start, call, cause):
-    callees = {HERE: Callee("db1", free_port()), ALSO_HERE: start("db2").listening().callee}
+def test_the_first_cause_is_passed_on_by_a_proxy(start, closed_port, call, cause):
+    callees = {HERE: Callee("db1", closed_port), ALSO_HERE: start("db2").listening().callee}
     web = start(calls=[call], callees=callees).listening()
     proxy = start("proxy", callees={HERE: web.callee}).listening()
     assert [proxy.cause(to=f"{HERE}:80") for _ in range(2)] == [cause, cause]
@@ -244,10 +252,10 @@ def test_a_proxy_that_polls_follows_a_selector_only_at_its_polls(start):
 
 
 @pytest.mark.parametrize("effect", ["exit", "unhealthy"])
-def test_the_stub_requires_its_dependencies_to_respond(start, effect):
+def test_the_stub_requires_its_dependencies_to_respond(start, closed_port, effect):
     needs = {"needs_to_start" if effect == "exit" else "needs_for_health": [HERE]}
     assert start(callees={HERE: start("db").listening().callee}, **needs).listening().is_healthy()
-    web = start(callees={HERE: Callee("db", free_port())}, **needs)
+    web = start(callees={HERE: Callee("db", closed_port)}, **needs)
     if effect == "exit":
         assert web.process.wait(PATIENCE) == 1
     else:
