@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from simswarm.scenario.host_names import find_host_mentions
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.traefik.constraints import matches_constraints
 from simswarm.scenario.programs.traefik.settings import is_true, read_provider
@@ -16,6 +17,8 @@ from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
 _CADDY_LABEL = re.compile(r"caddy(_[0-9]+)?(\.|$)")
+_CADDY_DOCKER_ADDRESS = ("DOCKER_HOST", "CADDY_DOCKER_SOCKETS")
+"""The variables that give caddy-docker-proxy the address of Docker's API."""
 
 
 def image_name(service: KnownService) -> str:
@@ -27,6 +30,20 @@ def detect_proxy_program(service: KnownService) -> str:
     """Return `traefik`, `caddy` or `nginx` if the service runs that proxy; otherwise return ""."""
     by_flags = "traefik" if "--providers." in _join_command_and_environment(service) else ""
     return find_known_image(service.spec.task.container.image).proxy or by_flags
+
+
+def find_docker_hosts(proxy: KnownService) -> list[str]:
+    """Return the host names at which a known proxy polls Docker's API; none for other programs."""
+    container = proxy.spec.task.container
+    match detect_proxy_program(proxy):
+        case "traefik":
+            host = read_provider(container, proxy.configs).endpoint_host
+            return [host] if host else []
+        case "caddy":
+            mentions = find_host_mentions(container)
+            return [mention.host for mention in mentions if mention.place in _CADDY_DOCKER_ADDRESS]
+        case _:
+            return []
 
 
 def find_routing_label(proxy: KnownService, service: KnownService) -> str:

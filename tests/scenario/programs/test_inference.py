@@ -354,3 +354,22 @@ def test_only_dependencies_bring_gossip_but_the_default_network_is_always_there(
     for one in (scenario, load_locked(format_locked_scenario(running))):
         networks = [network.target for spec in one.services for network in spec.task.networks]
         assert networks == ["default", "default"]
+
+
+ENDPOINT = "tcp://socket:2375"
+
+
+@pytest.mark.parametrize(
+    ("proxy", "is_called"),
+    [
+        (TRAEFIK | {"command": [f"--providers.swarm.endpoint={ENDPOINT}"]}, False),
+        (TRAEFIK | {"environment": {"TRAEFIK_PROVIDERS_SWARM_ENDPOINT": ENDPOINT}}, False),
+        (TRAEFIK | {"environment": {"AUTH_URL": ENDPOINT}}, True),
+        (WEB | {"image": "caddy:2", "environment": {"DOCKER_HOST": ENDPOINT}}, False),
+        (WEB | {"environment": {"DOCKER_HOST": ENDPOINT}}, True),
+    ],
+)
+@pytest.mark.parametrize("keys", [{}, {"depends_on": ["socket"]}])
+def test_the_address_at_which_a_known_proxy_polls_docker_is_not_a_call(proxy, keys, is_called):
+    scenario = scenario_of({"web": proxy | keys, "socket": {"image": "socket-proxy:1"}})
+    assert calls(scenario) == ({"web": ["socket"]} if is_called else {})
