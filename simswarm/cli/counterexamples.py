@@ -144,7 +144,7 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
     for line in format_necessity(counterexample):
         print_detail(line)
     print_detail()
-    show.print_run_story(finished_run._story_lines())
+    show.print_run_story(finished_run._story_lines(), finished_run._records)
     show.print_last_state(finished_run, is_brief=False)
     show.print_verdicts(finished_run)
     outcome = f"{counterexample.necessary.count(True)} of them necessary"

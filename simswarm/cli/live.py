@@ -534,7 +534,7 @@ def _report_run(
     except OSError as error:  # Still print the verdict if the files can't be saved.
         unsaved = f"{error.filename or path} can't be written: {error.strerror or error}"
         finished_run.result["bundle"] = None
-    show.print_run_story(finished_run._story_lines())
+    show.print_run_story(finished_run._story_lines(), finished_run._records)
     show.print_impact(finished_run)
     show.print_checks(finished_run)
     for name in (

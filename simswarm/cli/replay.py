@@ -83,7 +83,7 @@ def _print_report(finished_run: Run) -> None:
     from simswarm.cli import show
 
     if state.format == "text":
-        show.print_run_story(finished_run._story_lines())
+        show.print_run_story(finished_run._story_lines(), finished_run._records)
         show.print_last_state(finished_run)
         show.print_verdicts(finished_run)
 
@@ -147,7 +147,7 @@ def _print_swarm_state_at(scenario: Any, to: int) -> None:
     from simswarm.cli import show
 
     with plant_scenario_bug(scenario):
-        show.print_run_story(_tell_story_so_far(runner))
+        show.print_run_story(_tell_story_so_far(runner), runner.world.trace)
     put(
         f"at {runner.end / 1e9:g} s, in the managers' view ('leader' and '(off)' are actual states)"
     )

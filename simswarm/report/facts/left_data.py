@@ -16,6 +16,7 @@ from typing import TypeAlias
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.words import join_names
 
 Slot: TypeAlias = tuple[str, int]
 """A service name and the slot number of one of its replicas."""
@@ -91,7 +92,7 @@ class LeftBehindDataFinder:
         if (unmounted := data.get("unmounted")) and not is_new and service not in self._reported:
             self._reported[service] = None
             message = f"each new container of {service} starts without the data in "
-            message += f"{_join_names(unmounted)}, because none of its volumes holds that directory"
+            message += f"{join_names(unmounted)}, because none of its volumes holds that directory"
             return LeftBehindData(t, service, slot, node, tuple(unmounted), (), (), message)
         if moved:
             volumes = tuple(volume for volume in volumes if volume in (missing or moved))
@@ -104,14 +105,14 @@ class LeftBehindDataFinder:
             else:
                 message = f"{name} is back on {node} with its earlier data in "
                 message += (
-                    f"{_join_names((*volumes, *folders))}; newer data is on {_join_names(left)}"
+                    f"{join_names((*volumes, *folders))}; newer data is on {join_names(left)}"
                 )
         elif unnamed and not is_new and service not in self._reported:
             self._reported[service] = None
             volumes = unnamed
             folders = ()
             message = f"each new container of {service} gets an empty volume at "
-            message += f"{_join_names(unnamed)}, because the volume is anonymous"
+            message += f"{join_names(unnamed)}, because the volume is anonymous"
         else:
             return None
         return LeftBehindData(t, service, slot, node, volumes, folders, tuple(left), message)
@@ -124,19 +125,11 @@ def _describe_missing_data(
     parts = []
     if volumes:
         many = len(volumes) > 1
-        what = f"volumes {_join_names(volumes)} are" if many else f"volume {volumes[0]} is"
-        parts.append(f"its {what} on {_join_names(left)}")
+        what = f"volumes {join_names(volumes)} are" if many else f"volume {volumes[0]} is"
+        parts.append(f"its {what} on {join_names(left)}")
     if folders:
-        parts.append(
-            f"it now mounts {_join_names(folders)} on {node} instead of {_join_names(left)}"
-        )
+        parts.append(f"it now mounts {join_names(folders)} on {node} instead of {join_names(left)}")
     return ", and ".join(parts)
-
-
-def _join_names(names: Iterable[str]) -> str:
-    """Return `a`, `a and b`, or `a, b and c`."""
-    *others, last = names
-    return f"{', '.join(others)} and {last}" if others else last
 
 
 def find_left_behind_data(records: Iterable[TraceRecord]) -> list[LeftBehindData]:

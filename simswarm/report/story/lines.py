@@ -8,14 +8,52 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from operator import attrgetter
-from typing import Any
+from typing import Any, TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.values import Value
 
 MAX_REPEATS = 5
 """The maximum number of repetitions of a similar story line. Further ones are suppressed."""
 ATTRIBUTION_WINDOW: Duration = SECOND
 """The first sentence within this time after an event, or its response, is attributed to it."""
+
+
+class FlowFailure(Value, frozen=True):
+    """The requests of the flow `name` begin to fail, or fail for a further cause."""
+
+    name: str
+    cause: str
+
+
+class FlowRecovery(Value, frozen=True):
+    """The requests of the flow `name` succeed again, after `failed` of them have failed."""
+
+    name: str
+    failed: int
+    began: Instant
+    ended: Instant
+
+
+class TaskExit(Value, frozen=True):
+    """A task of the service `name` has ended."""
+
+    name: str
+
+
+class LateReport(Value, frozen=True):
+    """A node that is back reports that its crash has killed a task of the service `name`."""
+
+    name: str
+
+
+class ServiceRecovery(Value, frozen=True):
+    """All tasks of the service `name` are running."""
+
+    name: str
+
+
+Topic: TypeAlias = FlowFailure | FlowRecovery | TaskExit | LateReport | ServiceRecovery
 
 
 @dataclass(slots=True)
@@ -42,6 +80,8 @@ class Line:
     """True if the line reports that `command` has failed."""
     output: list[str] = field(default_factory=list)
     """The lines that `command` has printed. Control characters are not escaped."""
+    topic: Topic | None = None
+    """The fact that the line states, if the short form of the story needs it (`condensing.py`)."""
 
     @property
     def indented_output(self) -> list[str]:

@@ -10,13 +10,14 @@ A single request is explained in `report/request.py`.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from simswarm.report.facts.dropped_nodes import describe_dropped_nodes, reword_error
 from simswarm.report.facts.failure_causes import describe_cause
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.outage_times import OutageDater
+from simswarm.report.story.lines import FlowFailure, FlowRecovery, StoryWriter
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import Flow, list_flow_names
@@ -54,16 +55,8 @@ class _Recovery:
 class OutageNarrator:
     """Converts `traffic.state` records to story lines."""
 
-    def __init__(
-        self,
-        add_line: Callable[[Instant, str, str], None],
-        remove_line: Callable[[Instant, str], None],
-        scenario: Scenario | None,
-        history: RunHistory,
-    ) -> None:
-        """Store the callbacks, which take a time and a sentence; `add_line` also an event id."""
-        self._add_line = add_line
-        self._remove_line = remove_line
+    def __init__(self, writer: StoryWriter, scenario: Scenario | None, history: RunHistory) -> None:
+        self._writer = writer
         self._history = history
         self._scenario = scenario
         self._dater = OutageDater(scenario)
@@ -106,7 +99,7 @@ class OutageNarrator:
             if end - failure.t_ns >= quiet_time:
                 requests = self._describe_flow(failure)
                 text = f"no {requests} have failed since {failure.t:.1f}s"
-                self._add_line(end, f"{text}, but a recovery isn't confirmed", "")
+                self._writer.add_line(end, f"{text}, but a recovery isn't confirmed", "")
         self._last_failures.clear()
 
     def _report_change(self, record: TraceRecord, since: Instant) -> None:
@@ -125,7 +118,8 @@ class OutageNarrator:
             why = error if cause == error else f"{cause} ({reword_error(error)})"
             if record.get("culprit") == "balancer":
                 why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
-            self._add_line(since, f"{self._describe_flow(record)} fail: {why}", "")
+            text = f"{self._describe_flow(record)} fail: {why}"
+            self._writer.add_line(since, text, "", topic=FlowFailure(flow, reword_error(cause)))
 
     def _report_recovery(self, record: TraceRecord, at: Instant) -> None:
         flow = record.get("flow")
@@ -143,7 +137,7 @@ class OutageNarrator:
         self._last_failures.pop(flow, None)
         text = f"{self._describe_flow(record)} succeed again: {summary}"
         self._recoveries[flow] = _Recovery(at, text, began, failed, failures, reported)
-        self._add_line(at, text, "")
+        self._writer.add_line(at, text, "", topic=FlowRecovery(flow, failed, began, at))
 
     def _resume_after_chance_gap(self, flow: str, cause: str, at: Instant) -> None:
         """Continue the flow's last outage if nothing but chance separates it from a new failure."""
@@ -152,7 +146,7 @@ class OutageNarrator:
         if last is None or cause not in last.failures or self._changed_at > last.at - interval:
             return
         if last.is_chance(at, interval):
-            self._remove_line(last.at, last.text)
+            self._writer.remove_line(last.at, last.text)
             self._began[flow] = last.began
             self._before_gap[flow] = (last.failed, at)
             self._failures[flow].update(last.failures)

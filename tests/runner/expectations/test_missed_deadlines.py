@@ -46,7 +46,7 @@ def list_waits_in_story(result):
 
 def test_the_report_names_the_lost_task_its_node_and_the_quirk(capsys):
     result = simswarm.run(STUCK, seed=1)
-    print_run_story(result._story_lines())
+    print_run_story(result._story_lines(), result._records)
     print_checks(result)
     output = capsys.readouterr().out
     (task,) = re.findall(
