@@ -56,6 +56,7 @@ from simswarm.runner.verdict.contradictions import (
     overrule_failures,
 )
 from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.hints import find_hints
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption
@@ -92,6 +93,8 @@ class ResultBuilder:
         expectations = self._decide_expectations()
         summaries.save(self._stepper.end)
         remarks = self.list_remarks()
+        if any(expectation.verdict == "fail" for expectation in expectations):
+            remarks += find_hints(self._gather_facts())
         result = self._build_result(expectations, remarks)
         failures = simulation.find_failed_events(self._length.timeline_end)
         return Run(

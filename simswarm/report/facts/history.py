@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
 from simswarm.swarm.base.time import Duration, Instant
@@ -49,6 +50,8 @@ class ContainerSpan:
     end: Instant | None = None
     crash: TraceRecord | None = None
     """The `process.crash` that killed the container, if one did."""
+    lost_at: Instant | None = None
+    """The time of that crash, or of the fault after which the managers marked the node as down."""
 
 
 @dataclass(slots=True)
@@ -398,6 +401,11 @@ class RunHistory:
                 series.exclude_node(name, record.t_ns)
         elif record.get("to") == "down":
             self._down_nodes.add(name)
+            starts = (fault.start for fault in self.active_faults.values())
+            lost_at = max(starts, default=record.t_ns)
+            for container in self.running.values():
+                if container.node == name:
+                    container.lost_at = lost_at
         elif record.get("to") == "ready":
             self._down_nodes.discard(name)
 
@@ -446,6 +454,7 @@ class RunHistory:
             outage = self.outages.get(record.node)
             if outage and outage.kind == "process.crash" and outage.get("containers") is None:
                 container.crash = outage
+                container.lost_at = container.lost_at or record.t_ns
         elif record.kind == "engine.health":
             self._set_health(container, record, record.get("healthy"))
         elif record.kind == "engine.listen":
@@ -473,6 +482,25 @@ class RunHistory:
             for name, series in sorted(self.services.items())
             if series.is_long_running
         }
+
+    def find_lost_replica(self, service: str, t: Instant) -> ContainerSpan | None:
+        """Return a service's only replica, if it was lost with its node and is the latest loss.
+
+        That loss is then the reason why the service is down at the time `t`, if it is.
+        """
+        losses = [
+            (gone_at, container)
+            for container in self.containers.values()
+            if container.service == service
+            if (gone_at := container.end if container.lost_at is None else container.lost_at)
+            is not None
+            if gone_at <= t
+        ]
+        if not losses:
+            return None
+        gone_at, latest = max(losses, key=itemgetter(0))
+        desired = [count.desired for count in self.services[service].counts if count.t <= gone_at]
+        return latest if latest.lost_at is not None and desired[-1:] == [1] else None
 
     @property
     def leaders(self) -> list[str]:

@@ -15,7 +15,7 @@ Invariants:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -43,6 +43,7 @@ from simswarm.scenario.grammar.quantities import WHOLE, Portion, format_percenta
 from simswarm.scenario.model.expect import Availability, Expectation
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
@@ -91,6 +92,10 @@ class AvailabilityChecker(AlwaysChecker):
         """The downtime including dependencies. It is used if no flow measures the service."""
         self._unreachable = Downtime()
         """The inferred downtime for a client that isn't cut off together with the service."""
+        self.long_outages: dict[tuple[str, Instant], Instant] = {}
+        """The outages that have exceeded `max_downtime`: the service that was down and the start of
+        the outage → the first time after the limit at which that service was down.
+        """
         self._is_finished = False
         self._is_down_at_end = False
         self._was_down_at_close = False
@@ -150,6 +155,11 @@ class AvailabilityChecker(AlwaysChecker):
                 isolated = find_isolated_nodes(view, check.service)
             is_down |= bool(cause)
             self._inferred.observe(now, is_down=is_down, cause=cause)
+            since = self._inferred.since
+            if since is not None and now - since > check.max_downtime:
+                for name in find_called_services(view, [check.service]):
+                    if not view.truth.serving[name]:
+                        self.long_outages.setdefault((name, since), now)
             self._unreachable.observe(now, is_down=is_down or bool(isolated))
         self._update_failure_series()
 
@@ -259,6 +269,17 @@ class AvailabilityChecker(AlwaysChecker):
     def is_broken(self) -> bool:
         """Return True if any limit is exceeded."""
         return any(reading.is_broken for reading in self._compute_worst_measurements())
+
+    def select_failed_requests(self, records: Iterable[TraceRecord]) -> list[TraceRecord]:
+        """Return the `request.failed` records of the evaluated flows, for the window's requests."""
+        flows = {flow.name for flow in self._evaluated_flows}
+        start, end = self._period
+        return [
+            record
+            for record in records
+            if record.kind == "request.failed" and record.get("flow") in flows
+            if start <= record.t_ns - record.get("duration") * SECOND < end
+        ]
 
     def explain_doubtful_pass(self) -> str:
         """Return a reason if the downtime depends on a client's side of a partition."""

@@ -31,6 +31,8 @@ class _MissingData(NamedTuple):
 
     cause: str
     description: str
+    is_left_behind: bool = True
+    """False if neither a volume nor a constraint would have kept the data."""
 
 
 def _is_unschedulable(task: Task) -> bool:
@@ -63,6 +65,7 @@ class DataKeptChecker(AlwaysChecker):
         self.losses: list[str] = []
         """A description of each start without data, and of each lost disk."""
         self._first_loss_cause = ""
+        self.has_left_data_behind = False
         self._conflicts: dict[tuple[str, str], str] = {}
         """A description of each pair of tasks that have used one directory at the same time."""
         self.rivals: set[str] = set()
@@ -127,6 +130,7 @@ class DataKeptChecker(AlwaysChecker):
         if missing_data and not self._has_no_state:
             started = f"{slot} started on {writer.node} at {seconds(now)}"
             self._add_loss(missing_data.cause, f"{started} {missing_data.description}")
+            self.has_left_data_behind |= missing_data.is_left_behind
 
     def _exchange_predecessors(self, slot: str, writer: Writer) -> None:
         """Let a task succeed the outgoing task of another slot, if it has taken over that data.
@@ -154,10 +158,10 @@ class DataKeptChecker(AlwaysChecker):
         """Describe the predecessor's data that a task is missing, if there is any."""
         if before.is_in_memory:
             description = "without its predecessor's data: the command turns persistence off"
-            return _MissingData("no persistence", description)
+            return _MissingData("no persistence", description, is_left_behind=False)
         if before.read_only_target and not before.storage:
             description = f"without its predecessor's files: {before.read_only_target} is read-only"
-            return _MissingData("read-only mount", description)
+            return _MissingData("read-only mount", description, is_left_behind=False)
         if not before.has_mounts or not before.storage:
             lack = "no volume for its data" if before.has_mounts else "no volume"
             description = f"without its predecessor's files: {self.check.service} had {lack}"
@@ -173,7 +177,7 @@ class DataKeptChecker(AlwaysChecker):
                 return _MissingData("outside the volumes", description)
             if self._is_destroyed(storage):
                 description = f"without {location}, which was lost with the disk of {storage.node}"
-                return _MissingData("lost disk", description)
+                return _MissingData("lost disk", description, is_left_behind=False)
             where = f" on {storage.node}" if storage.node else ""
             description = f"without {location} that its predecessor wrote to{where}"
             return _MissingData("left behind", description)

@@ -149,7 +149,7 @@ class Run:
     recorded_digest: RecordedDigest | None = None
     """The comparison with the scenario's `x-digest`, if it has one."""
     remarks: Sequence[Remark] = ()
-    """The unmet premises, notes and assumptions, each with a `code`, `effect` and `message`."""
+    """The unmet premises, notes, assumptions and hints, with a `code`, `effect` and `message`."""
     failed_events: frozenset[int] = frozenset()
     """The indexes of the events that didn't take effect, whether or not that was intended."""
 
@@ -225,7 +225,7 @@ class Run:
         return Story(self.scenario).tell(self._records)
 
     def story(self) -> list[str]:
-        """Return the story of the run: its main events, one per line.
+        """Return the story of the run: its main events, one per line, as `-v` prints them.
 
         The output of a `docker:` event follows its line, indented and without a time.
         """

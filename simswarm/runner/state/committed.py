@@ -37,6 +37,7 @@ from simswarm.swarm.model.objects import (
     Config,
     Network,
     Node,
+    NodeDescription,
     NodeState,
     Secret,
     Service,
@@ -46,6 +47,7 @@ from simswarm.swarm.model.objects import (
     UpdateStatus,
     is_terminal,
 )
+from simswarm.swarm.model.resources import fits
 from simswarm.swarm.model.specs import (
     Availability,
     Global,
@@ -203,6 +205,14 @@ class NodeFacts:
             self.node.status.state == NodeState.READY
             and self.node.spec.availability == Availability.ACTIVE
             and satisfies(service.service.spec.task.placement.constraints, self.node)
+        )
+
+    def is_suitable(self, service: ServiceFacts) -> bool:
+        """Return True if the node, whatever its state, meets a service's constraints and needs."""
+        task = service.service.spec.task
+        size = (self.node.description or NodeDescription()).resources
+        return satisfies(task.placement.constraints, self.node) and fits(
+            task.reservations, size.nano_cpus, size.memory_bytes, size.generic
         )
 
 

@@ -14,7 +14,7 @@ class Remark(Value, frozen=True):
 
     code: str
     """The kind of the remark, such as `no-quorum`. Programs select remarks by it."""
-    effect: Literal["note", "assumption", "undecided"]
+    effect: Literal["note", "assumption", "undecided", "hint"]
     """`undecided` keeps the run from passing; the others don't change the verdict."""
     message: str
     """The text for the user. Its wording may change."""
