@@ -15,6 +15,7 @@ from tests.paths import DATA
 
 SHOP = DATA / "shop-behind-traefik.yml"
 OWN_STACKS = SHOP.parent / "own-stacks"
+FIRST_ANSWERS = DATA / "first-answers"
 SCENARIO = Path("scenario.yaml")
 WITH_VARIABLES = """\
 version: "3.9"
@@ -193,7 +194,7 @@ def test_a_database_that_is_never_restarted_fails_instead_of_keeping_its_data():
     deploy = {"restart_policy": {"condition": "none"}}
     db = {"image": "mysql:8", "volumes": ["/srv/db:/var/lib/mysql"], "deploy": deploy}
     init_services({"db": db})
-    assert list_verdicts(SCENARIO) == {"converged": "fail"}
+    assert list_verdicts(SCENARIO) == {"db stays up": "fail", "converged": "fail"}
 
 
 def test_one_off_commands_are_listed_and_not_expected_to_keep_data():
@@ -213,23 +214,88 @@ def test_one_off_commands_are_listed_and_not_expected_to_keep_data():
     )
     assert scenario.one_shot == ("greet", "owner")
     assert "# one_shot: [greet, owner, worker]" in SCENARIO.read_text()
-    assert list_verdicts(SCENARIO) == {"app keeps its data": "pass", "converged": "pass"}
+    expected = {"app keeps its data": "pass", "app stays up": "fail", "converged": "pass"}
+    assert list_verdicts(SCENARIO) == expected
 
 
 def test_absent_files_are_declared_as_the_stack_spells_them():
     Path("here.env").write_text("A=1\n")
     web = {"image": "web:1", "env_file": ["here.env", "${DIR:-/srv}/web.env"], "secrets": ["key"]}
+    web["deploy"] = {"replicas": 2}
     scenario = init_services({"web": web}, secrets={"key": {"file": "./key.txt"}})
     assert sorted(scenario.missing_files) == ["${DIR:-/srv}/web.env", "./key.txt"]
     assert run(["run", str(SCENARIO)]) == 0
 
 
+def init_first_answer(name):
+    shutil.copy(FIRST_ANSWERS / f"{name}.yml", "stack.yml")
+    assert run(["init"]) == 0
+
+
 @pytest.mark.slow
-def test_a_call_that_the_user_adds_is_put_to_the_test():
-    web = {"image": "web:1", "ports": ["80:80"], "env_file": "web.env", "deploy": {"replicas": 2}}
-    pinned = {"placement": {"constraints": ["node.hostname == w1"]}}
-    db = {"image": "mysql:8", "volumes": ["/srv/db:/var/lib/mysql"], "deploy": pinned}
-    init_services({"web": web, "db": db})
-    with_call = yaml.safe_load(SCENARIO.read_text()) | {"applications": {"web": {"calls": ["db"]}}}
-    assert list_verdicts(SCENARIO)["web served after outage-db"] == "pass"
-    assert list_verdicts(with_call)["web served after outage-db"] == "fail"
+@pytest.mark.parametrize(
+    ("stack", "failures"),
+    [
+        ("behind-a-proxy", ["site stays up"]),
+        ("database-without-volume", ["db keeps its data", "web served after outage-db"]),
+        ("single-api", ["web served after outage-api"]),
+        ("unknown-caller", ["db stays up"]),
+    ],
+)
+def test_the_loss_of_a_service_that_clients_may_need_fails(stack, failures):
+    init_first_answer(stack)
+    assert [
+        name for name, verdict in list_verdicts(SCENARIO).items() if verdict != "pass"
+    ] == failures
+
+
+@pytest.mark.slow
+def test_a_redundant_stack_passes_with_nearly_every_seed():
+    init_first_answer("redundant")
+    verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, 21)]
+    assert verdicts.count("pass") >= 18
+
+
+@pytest.mark.slow
+def test_the_report_on_eight_services_is_short_and_has_both_hints(capsys):
+    init_first_answer("eight-services")
+    capsys.readouterr()
+    assert run(["run", str(SCENARIO)]) == 1
+    lines = capsys.readouterr().out.splitlines()
+    assert len(lines) <= 150
+    assert ["db0 and db1" in line for line in lines if line.startswith("  hint  ")] == [True, True]
+
+
+LABELS = {"labels": ["traefik.enable=true"]}
+CALLER = {"image": "web:1", "environment": {"API_URL": "http://api"}}
+WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
+
+
+@pytest.mark.parametrize(
+    ("web", "api", "crashed"),
+    [
+        ({"ports": ["80:80"]}, {}, ["web", "api"]),
+        ({"ports": ["53:53/udp"]}, {}, ["web", "api"]),
+        ({"deploy": LABELS}, {}, ["web", "api"]),
+        ({"ports": ["80:80"]}, {"replicas": 2}, ["web"]),
+        ({"ports": ["80:80"]}, {"replicas": 2, **WORKERS}, ["web", "api"]),
+        ({"ports": ["80:80"]}, {"mode": "global", **WORKERS}, ["web", "api"]),
+        ({"ports": ["80:80"]}, {"replicas": 2, **LABELS}, ["web", "api"]),
+    ],
+)
+def test_entries_and_the_callees_that_may_run_on_one_node_are_crashed(web, api, crashed):
+    services = {"web": CALLER | web, "api": {"image": "api:1", "deploy": api}}
+    scenario = init_services(services | {"worker": {"image": "worker:1"}})
+    assert {event.id for event in scenario.events} == {f"outage-{name}" for name in crashed}
+
+
+def test_a_flow_is_limited_only_after_the_outages_of_services_that_it_needs():
+    init_first_answer("eight-services")
+    names = [entry.get("name") for entry in yaml.safe_load(SCENARIO.read_text())["expect"]]
+    after_db0 = [name.split()[0] for name in names if name and name.endswith("outage-db0")]
+    assert after_db0 == ["app0", "app2", "app4"]
+
+
+def test_a_service_that_never_listens_has_no_limit_on_its_downtime():
+    init_services({"idle": {"image": "alpine:3", "command": "sleep infinity"}})
+    assert list_verdicts(SCENARIO) == {"converged": "pass"}

@@ -1,8 +1,9 @@
 """Compare the CPU time of everyday commands with that in another checkout.
 
-    python -m tools.benchmarks.commands DIRECTORY [--rounds 5]
+    python -m tools.benchmarks.commands DIRECTORY [--rounds 5] [--only WORD]
 
-The commands read the README's files. The two checkouts take turns, in new processes.
+The commands read the README's files, or a stack of eight services. The two checkouts take turns,
+in new processes.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import argparse
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -24,7 +26,9 @@ COMMANDS = (
     "sweep outage.yaml --seeds 1..10 --grid cluster.managers=3,5,7 -j 1",
     "audit stack.yml --fix fixes.yml -j 1",
     "hunt outage.yaml --set expect=[] --seeds 1..20 -j 1",
+    "init eight-services.yml && run scenario.yaml",
 )
+LARGE_STACK = ROOT / "tests/data/first-answers/eight-services.yml"
 
 
 def measure(command: str, checkout: Path) -> float:
@@ -34,15 +38,17 @@ def measure(command: str, checkout: Path) -> float:
     with TemporaryDirectory() as directory:
         for name, text in re.findall(r"```yaml\n# (\S+)\n(.*?)```", readme, re.DOTALL):
             Path(directory, name).write_text(text, encoding="utf-8")
-        done = subprocess.run(
-            [sys.executable, "-m", "simswarm", *command.split()],
-            cwd=directory,
-            env=os.environ | {"PYTHONPATH": str(checkout.resolve())},
-            capture_output=True,
-            text=True,
-        )
-    if done.returncode not in (0, 1):  # Only a pass and a failure are complete results.
-        raise SystemExit(f"'{command}' ended with code {done.returncode}:\n{done.stderr}")
+        shutil.copy(LARGE_STACK, directory)
+        for step in command.split(" && "):
+            done = subprocess.run(
+                [sys.executable, "-m", "simswarm", *step.split()],
+                cwd=directory,
+                env=os.environ | {"PYTHONPATH": str(checkout.resolve())},
+                capture_output=True,
+                text=True,
+            )
+            if done.returncode not in (0, 1):  # Only a pass and a failure are complete results.
+                raise SystemExit(f"'{step}' ended with code {done.returncode}:\n{done.stderr}")
     return get_child_cpu_seconds() - before
 
 
@@ -51,10 +57,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("other", type=Path, help="the checkout to compare with")
     parser.add_argument("--rounds", type=int, default=5, help="runs of each command and checkout")
+    parser.add_argument("--only", default="", help="measure the commands that contain this word")
     options = parser.parse_args()
     if not (options.other / "simswarm").is_dir():
         parser.error(f"expected a checkout of simswarm in {options.other}")
-    for command in COMMANDS:
+    for command in (command for command in COMMANDS if options.only in command):
         rounds = range(options.rounds)
         ratios = [measure(command, ROOT) / measure(command, options.other) for _ in rounds]
         print(f"{median(ratios):.2f} ({min(ratios):.2f}..{max(ratios):.2f})  {command}", flush=True)

@@ -1,0 +1,9 @@
+# Every request needs api, which has one replica.
+services:
+  web:
+    image: shop/web:1
+    ports: ["80:80"]
+    environment: {API_URL: "http://api:8000"}
+    deploy: {replicas: 3}
+  api:
+    image: shop/api:1
