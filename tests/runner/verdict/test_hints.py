@@ -120,7 +120,8 @@ def test_a_failure_with_another_cause_or_remedy_gets_no_hint(api, expectation, e
 
 PIN = (
     "Pin api to the node that has its data: "
-    "set `placement: {constraints: [node.hostname == NODE]}` under `deploy`."
+    "set `placement: {constraints: [node.hostname == NODE]}` under `deploy`. "
+    "A pinned service is down for as long as its node is."
 )
 ADD_VOLUME = "Give api a named volume at /var/lib/postgresql/data."
 
