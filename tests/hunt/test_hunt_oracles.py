@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import runpy
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import SimpleNamespace
@@ -59,7 +60,8 @@ from simswarm.swarm.raft.messages import AppendEntriesReply, HardState, LeaderHe
 from simswarm.swarm.raft.sessions import SessionTable
 from simswarm.swarm.raft.step import RULES
 from simswarm.swarm.raftmember import consensus as consensus_module
-from simswarm.swarm.raftmember.wal import StoredLog
+from simswarm.swarm.raftmember.snapshots import Snapshotter
+from simswarm.swarm.raftmember.wal import StoredLog, WriteAheadLog
 
 QUIET = Plan()
 
@@ -635,3 +637,80 @@ def test_a_step_without_effects_is_checked():
 
     with planted(HuntNode, "step", follow_a_stranger_while_quiet):
         assert found_in(QUIET) == "only elected leaders are followed"
+
+
+@pytest.mark.parametrize("oracles", ["all", "clients"])
+@pytest.mark.parametrize("reads", ["index", "lease"])
+def test_reads_that_never_complete_are_detected(reads, oracles):
+    plan = Plan(reads=reads, fault_phase=0, election_ticks=7, tick=20)
+    with planted(reads_module, "_complete_confirmed_reads", lambda raft: None):
+        outcome = play(plan, oracles=oracles)
+    assert outcome.invariant == "progress"
+    assert outcome.message.startswith("no read has completed at m1")
+
+
+def test_reads_that_only_the_leader_serves_are_enough_for_clients():
+    start_read = reads_module.start_read
+    plan = Plan(reads="index", fault_phase=0)
+
+    def wrong(raft: Raft, request: int) -> bool:
+        return raft.role is Role.LEADER and start_read(raft, request)
+
+    with planted(reads_module, "start_read", wrong):
+        assert found_in(plan) == "progress"
+        assert play(plan, oracles="clients").verdict == PASSED
+
+
+def test_the_deletion_of_a_needed_segment_is_detected_without_a_crash():
+    drop = WriteAheadLog.drop_segments_before
+    plan = Plan(snapshot_every=5, segment_bytes=200, clients=4, think=10, network="slow")
+    with planted(WriteAheadLog, "drop_segments_before", lambda wal, index: drop(wal, index + 9)):
+        outcome = play(plan)
+    assert outcome.invariant == "durable data is read back"
+    assert "couldn't start if it crashed now" in outcome.message
+
+
+def test_a_leader_that_stays_without_a_quorum_is_detected():
+    plan = Plan(fault_phase=1500, faults=(Campaign(1, "m1"), Isolate(300, 700, "m1")))
+    assert play(plan).verdict == PASSED
+    with planted(leader, "_check_quorum_active", lambda raft: True):
+        outcome = play(plan)
+    assert outcome.invariant == "leaders step down for a reason"
+    assert "m1 remains the leader" in outcome.message
+
+
+def test_a_bare_assertion_is_reported_with_its_line(tmp_path):
+    # In a file of its own, because pytest would give the assertion a message.
+    (tmp_path / "bug.py").write_text("def wrong(raft):\n    assert raft.term < 0\n")
+    with planted(Raft, "become_leader", runpy.run_path(str(tmp_path / "bug.py"))["wrong"]):
+        outcome = play(QUIET)
+    assert outcome.invariant == "no impossible state (AssertionError)"
+    assert outcome.message == "assert raft.term < 0 (bug.py, wrong)"
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "reason"),
+    [
+        (Snapshotter, "encode", "hasn't finished its snapshot"),
+        (Snapshotter, "begin", "has made no snapshot since entry 0"),
+        (RawNode, "compact", "keeps the entries of its snapshot"),
+        (Snapshotter, "_remove_files", "hasn't deleted the obsolete file"),
+    ],
+)
+def test_a_log_that_is_never_compacted_is_detected(owner, name, reason):
+    with planted(owner, name, lambda *arguments: None):
+        outcome = play(Plan(members=1, snapshot_every=5, fault_phase=900))
+    assert outcome.invariant == "logs are compacted"
+    assert reason in outcome.message
+
+
+def test_an_election_without_the_pre_votes_of_a_quorum_is_detected():
+    plan = Plan(members=5, pre_vote=True, fault_phase=0)
+    assert play(plan).verdict == PASSED
+
+    def wrong(raft: Raft, message: Any) -> None:
+        if raft.role is Role.PRECANDIDATE:
+            candidate.start_election(raft)
+
+    with planted(candidate, "on_pre_vote_reply", wrong):
+        assert found_in(plan) == "elections follow a pre-vote"

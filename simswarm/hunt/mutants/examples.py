@@ -31,7 +31,12 @@ UNSAFE_VOTES = (
     "no impossible state (AssertionError)",
 )
 WRONG_LEADERS = ("leader completeness", "state machine safety", "committed entries are durable")
-WRONG_MAJORITY = ("elected by a majority", "election safety", "committed entries are durable")
+WRONG_MAJORITY = (
+    "elected by a majority",
+    "elections follow a pre-vote",
+    "election safety",
+    "committed entries are durable",
+)
 WRONG_LOGS = (
     "log matching",
     "leader completeness",

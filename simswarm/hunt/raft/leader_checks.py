@@ -2,9 +2,10 @@
 
     leaders commit what a quorum stores   as soon as they know it, for an entry of their own term
     leaders step down for a reason        in its own term, a voter gives up the leadership only
-                                          after an election timeout without a quorum
+                                          after an election timeout without a quorum; with
+                                          CheckQuorum, it must then do so
 
-The next write or the next election would repair either lapse, so a later check wouldn't see it.
+The next write or the next election would repair these lapses, so a later check wouldn't see it.
 
 Source: PAPER figure 2 (leaders); THESIS 6.2.
 The duties of followers and candidates are checked in `member_checks.py`.
@@ -17,12 +18,13 @@ from simswarm.hunt.raft.plan import raft_id
 from simswarm.hunt.raft.violations import Checks
 from simswarm.swarm.base.effects import Deliver, Input
 from simswarm.swarm.raft import AppendEntriesReply, LeaderHeartbeatReply, Raft, RaftID, Role
+from simswarm.swarm.raft.messages import ReadProbeReply
 from simswarm.swarm.wire.codec import decode_term, tags
 
 _COMMITS = "leaders commit what a quorum stores"
 _STEPS_DOWN = "leaders step down for a reason"
 LEADER_RULES = (_COMMITS, _STEPS_DOWN)
-_RESPONSES = tags(AppendEntriesReply, LeaderHeartbeatReply)
+_RESPONSES = tags(AppendEntriesReply, LeaderHeartbeatReply, ReadProbeReply)
 
 
 class LeaderChecker:
@@ -37,6 +39,8 @@ class LeaderChecker:
         """The leader's tick count after its last step."""
         self._heard: dict[RaftID, int] = {}
         """The tick at which the leader last heard from each member, or first knew of it."""
+        self._had_quorum = 0
+        """The last tick at which the leader had heard a quorum within an election timeout."""
 
     def on_boot(self) -> None:
         """Forget the leadership that a crash has ended."""
@@ -51,8 +55,11 @@ class LeaderChecker:
             InvariantViolated: The member has neglected a duty.
         """
         if raft.role is Role.LEADER:
+            has_ticked = (raft.term, raft.ticks) != (self._term, self._ticks)
             self._record_contacts(raft, input, tag)
             self._check_commit_index(raft)
+            if has_ticked and raft.config.check_quorum:
+                self._check_staying(raft, tag)
         elif self._term:
             # A removed or demoted leader must step down, and so must one that sees a later term.
             if raft.term == self._term and raft.is_voter:
@@ -80,6 +87,21 @@ class LeaderChecker:
         if stores:
             text = "{} knows that a quorum stores entry {}, but hasn't committed it"
             self._require(_COMMITS, not is_quorum(raft.membership, stores), text, self._name, index)
+
+    def _check_staying(self, raft: Raft, tag: int) -> None:
+        timeout = raft.config.election_ticks
+        active = [
+            raft.id,
+            *(id for id, tick in self._heard.items() if tick >= raft.ticks - timeout),
+        ]
+        if is_quorum(raft.membership, active):
+            self._had_quorum = raft.ticks
+        # A leader checks its quorum once per election timeout, when `election_elapsed` restarts.
+        is_due = raft.election_elapsed == 0 or raft.ticks - self._had_quorum > timeout
+        # After an overdue tick, a message in the same step may have changed the membership.
+        if is_due and not tag:
+            text = "{} remains the leader after an election timeout without a quorum"
+            self._require(_STEPS_DOWN, self._had_quorum == raft.ticks, text, self._name)
 
     def _check_stepping_down(self, raft: Raft) -> None:
         # Stepping down has reset `raft.ticks`. It takes a tick, so the clock was one tick further.

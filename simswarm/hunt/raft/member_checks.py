@@ -6,6 +6,8 @@
                                           has asked the sender to start an election
     pre-votes are answered                in any term: a refused member must learn of a larger term,
                                           or it retries indefinitely
+    elections follow a pre-vote           that a quorum has granted, unless the leader has asked for
+                                          the election
     election timeouts start elections     on a member that hears no leader. Only a leader's message,
                                           a vote given, a new term or a new role restart the timeout
     few probes per term                   a leader skips a whole term with each rejected probe
@@ -26,7 +28,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.check.raft.rules import TrackedMember
+from simswarm.check.raft.rules import TrackedMember, is_quorum
 from simswarm.check.raft.safety import TrackedLog
 from simswarm.hunt.raft.leader_checks import LeaderChecker
 from simswarm.hunt.raft.node import HuntNode
@@ -43,13 +45,14 @@ from simswarm.swarm.raft.messages import (
     PreVote,
     PreVoteReply,
     ReadProbe,
+    TimeoutNow,
 )
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.codec import decode_term, peek_tag, tags
 from simswarm.swarm.wire.consensus import SnapshotChunk
 
-_VOTE_REQUEST, _PRE_VOTE, _PRE_VOTE_REPLY, _SNAPSHOT = tags(
-    RequestVote, PreVote, PreVoteReply, SnapshotChunk
+_VOTE_REQUEST, _PRE_VOTE, _PRE_VOTE_REPLY, _SNAPSHOT, _TIMEOUT_NOW = tags(
+    RequestVote, PreVote, PreVoteReply, SnapshotChunk, TimeoutNow
 )
 _LEADER_MESSAGES = tags(RequestVote, AppendEntries, LeaderHeartbeat, ReadProbe)
 """Tags of requests for votes, and of messages that only leaders send."""
@@ -58,6 +61,7 @@ MEMBER_RULES = (
     "members follow the leader they hear",
     "live leaders keep their followers",
     "pre-votes are answered",
+    "elections follow a pre-vote",
     "election timeouts start elections",
     "few probes per term",
 )
@@ -76,6 +80,8 @@ class ElectionTimeoutChecker:
         self._leader = NO_LEADER
         self._term = 0
         self._ticks = 0
+        self._pre_votes: set[tuple[int, int]] = set()
+        """The term and the sender of each pre-vote that the member has got as a pre-candidate."""
 
     def on_boot(self, raft: Raft) -> None:
         """Reset the tracked election timer and leader after the member has (re)started."""
@@ -84,6 +90,7 @@ class ElectionTimeoutChecker:
         self._leader = raft.leader
         self._term = raft.term
         self._ticks = raft.ticks
+        self._pre_votes.clear()
 
     def check(self, raft: Raft, input: Input, tag: int, effects: Sequence[Effect]) -> None:
         """Check the election invariants after the member has handled one input.
@@ -94,6 +101,8 @@ class ElectionTimeoutChecker:
             InvariantViolated: the member broke a rule.
         """
         ticks = raft.ticks
+        if raft.config.pre_vote:
+            self._check_pre_votes(raft, input, tag)
         if type(input) is Deliver:
             if tag in _LEADER_MESSAGES:
                 self._on_leader_message(raft, input, tag, effects)
@@ -114,6 +123,20 @@ class ElectionTimeoutChecker:
         self._leader = raft.leader
         self._term = raft.term
         self._ticks = ticks
+
+    def _check_pre_votes(self, raft: Raft, input: Input, tag: int) -> None:
+        """Check that a quorum has granted the pre-vote for an election that the member begins."""
+        if type(input) is Deliver and tag == _PRE_VOTE_REPLY:
+            reply = codec.decode(input.frame)
+            if isinstance(reply, PreVoteReply) and reply.granted:
+                self._pre_votes.add((reply.term, reply.source))
+        if raft.term > self._term and raft.vote == raft.id and tag != _TIMEOUT_NOW:
+            voters = [raft.id, *(id for term, id in sorted(self._pre_votes) if term == raft.term)]
+            holds = is_quorum(raft.membership, voters)
+            text = "{} started an election in term {} without the pre-votes of a quorum"
+            self._require("elections follow a pre-vote", holds, text, self._name, raft.term)
+        if raft.role is not Role.PRECANDIDATE:
+            self._pre_votes.clear()
 
     def _on_leader_message(
         self, raft: Raft, delivery: Deliver, tag: int, effects: Sequence[Effect]

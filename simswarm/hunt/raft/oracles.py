@@ -5,7 +5,7 @@ The rules that every run checks come from `simswarm/check/raft/` (`safety`, `dur
 guarantee that no member returns without its disk:
 
     terms never decrease                 also across crashes
-    durable data is read back            after a crash that keeps synced data
+    durable data is read back            after a crash or a deletion          disk_checks.py
     only voters start elections          non-voters only respond to vote requests
     elected by a majority                of both halves of a joint configuration
     only elected leaders are followed    each in its own term
@@ -16,9 +16,11 @@ guarantee that no member returns without its disk:
     members follow the leader they hear  candidates, too                      member_checks.py
     live leaders keep their followers    a vote request doesn't disrupt them
     pre-votes are answered               also those of a smaller term
+    elections follow a pre-vote          that a quorum has granted
     election timeouts start elections    on members that hear no leader
     leaders commit what a quorum stores  in the step that tells them          leader_checks.py
-    leaders step down for a reason       a later term, their removal, or a silent quorum
+    leaders step down for a reason       a later term, their removal, or a silent quorum; the last
+                                         one also obliges them
     applied entries match the log        on every member
     exactly once                         a numbered command takes effect once
     members agree on the configuration   after the same entry
@@ -51,6 +53,7 @@ from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
 from simswarm.check.raft.rules import RaftRules, format_config, is_quorum, quorums_overlap
 from simswarm.check.raft.safety import EntryHeader, RaftSafety, decode_record_headers
+from simswarm.hunt.raft.disk_checks import DiskChecker
 from simswarm.hunt.raft.leader_checks import LEADER_RULES, LeaderChecker
 from simswarm.hunt.raft.member_checks import (
     MEMBER_RULES,
@@ -136,6 +139,7 @@ class Oracles:
         self._reads_without_log = plan.reads != "log"
         self._leases = plan.reads == "lease"
         self._probes = ProbeChecker(checks)
+        self._disks = DiskChecker(plan, checks)
         self._states = {
             name: MemberState(
                 name, ElectionTimeoutChecker(name, checks), LeaderChecker(name, checks)
@@ -217,6 +221,7 @@ class Oracles:
             self.rules.on_write_completed(host.name, input)
             if input.error is None:
                 self._check_durable_index(state)
+                self._disks.check(host, state.node, input, effects)
             else:
                 self.count("write failed")
         if self._leases and state.led and reads.has_lease(state.raft):

@@ -1,19 +1,21 @@
 """Liveness checks for Raft fuzzing: once a majority is healed, it must recover by a deadline.
 
     a leader is elected          and the whole core follows it
-    progress                     a write commits, and registers can be read
+    progress                     a write commits, and registers can be read; reads without a log
+                                 entry complete at every member
     members catch up             all members in the core hold the same state
     joint configurations end     by themselves, or at the operator's command
     leadership transfers end     by completing or by being aborted
     learners are promoted        those in the core, at the operator's command
+    logs are compacted           by snapshots, and obsolete files are deleted
     no follower is stuck         in probing, or in receiving a snapshot
     a stable leader              without faults in the core, the leader and its term don't change
     every voter can lead         the leadership can be transferred to it, and it commits a write
 
-First, the core must elect a leader and catch up with it unaided. Then one write tests progress. The
-rules down to `no follower is stuck` are checked every `_CHECK_INTERVAL`, and all must hold at the
-same time. With the datagram transport, they must hold again after a final write that is sent with
-50% packet loss. The plan says whether the last two rules are checked.
+First, the core must elect a leader, catch up with it unaided, and serve reads. Then one write tests
+progress. The rules down to `no follower is stuck` are checked every `_CHECK_INTERVAL`, and all must
+hold at the same time. With the datagram transport, they must hold again after a final write that is
+sent with 50% packet loss. The plan says whether the last two rules are checked.
 
 Invariants:
     I1. The time limit allows for several split elections. It begins when a message, write, step or
@@ -27,12 +29,13 @@ The core is chosen in `run.py`. The faults that continue outside the core are in
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import NoReturn
 
 from simswarm.hunt.raft.clients import Clients, Exchange
-from simswarm.hunt.raft.kv_state_machine import Done
+from simswarm.hunt.raft.disk_checks import explain_missing_compaction
+from simswarm.hunt.raft.kv_state_machine import GET, Done
 from simswarm.hunt.raft.member_inspector import find_leader
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.operator import Operator
@@ -57,6 +60,8 @@ SETTLE_TIMEOUTS = 2
 STABLE_TIMEOUTS = 2
 """Maximum election timeouts for which the leader must last."""
 _CHECK_INTERVAL = 50 * MILLISECOND
+_FIRST_READER = -100
+"""The first client number for the reads at each member; `read_all_registers` stays above it."""
 _HALF_LOST = LinkFault(loss=500_000)
 _NO_LEADER = ("a leader is elected", "there is still no leader")
 _CONDITIONS = (
@@ -66,6 +71,7 @@ _CONDITIONS = (
     "joint configurations end",
     "members catch up",
     "learners are promoted",
+    "logs are compacted",
     "no follower is stuck",
 )
 RECOVERY_RULES = (*_CONDITIONS, "a stable leader", "every voter can lead")
@@ -84,6 +90,8 @@ class Recovery:
     reference: ReferenceModel
     inside: bool = True
     """True to inspect the members' internal state; False to rely only on client responses."""
+    _caught_up: dict[str, int] = field(default_factory=dict)
+    """The index that each healed member had applied when all had caught up."""
 
     @property
     def time_limit(self) -> int:
@@ -101,6 +109,10 @@ class Recovery:
         deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.time_limit
         if self.inside:
             deadline = self._wait_for_catch_up(deadline)
+        if self.plan.reads != "log":
+            began = self.world.now
+            self._wait_for_reads(max(deadline, began + self.time_limit))
+            deadline += self.world.now - began
         probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
         self.world.run(self.world.now + _CHECK_INTERVAL)
         self._wait_for_recovery(probe, deadline, 0, "the faults were healed")
@@ -119,7 +131,33 @@ class Recovery:
                 may_help = False
                 deadline = self.world.now + self.time_limit
             self.world.run(self.world.now + _CHECK_INTERVAL)
+        for name in filter(self._is_member, self.core):
+            if node := self._get_node(name):
+                self._caught_up[name] = node.registers.index
         return deadline
+
+    def _wait_for_reads(self, deadline: int) -> None:
+        """Read without a log entry at each healed member, before a write can repair the group.
+
+        A variation of Raft may serve reads only at its leader, so clients may ask any member.
+        """
+        world = self.world
+        groups = [(name,) for name in self.core] if self.inside else [self.core]
+        probes = [
+            Probe(world, self.clients, group, Command(_FIRST_READER - number, 1, GET, "k1"))
+            for number, group in enumerate(groups)
+            if any(map(self._is_member, group))
+        ]
+        for probe in probes:
+            while probe.output is None and any(map(self._is_member, probe.core)):
+                if world.now >= deadline:
+                    reason = f"no read has completed at {' or '.join(probe.core)}"
+                    self._fail("progress", reason, "the first attempt in the healed group")
+                world.run(world.now + _CHECK_INTERVAL // 5)
+
+    def _is_member(self, name: str) -> bool:
+        _, config = self.reference.configs[-1]
+        return raft_id(name) in members.member_ids(config)
 
     def _help_outpaced_candidate(self) -> bool:
         """Let a candidate with the best log campaign until it has the newest term, if it lags.
@@ -152,6 +190,9 @@ class Recovery:
             has_caught_up = node is not None and node.registers.index >= raft.last_index
             if raft_id(name) in raft.progress and not has_caught_up:
                 return ("members catch up", f"{name} hasn't applied entry {raft.last_index}")
+            # A busy member wouldn't begin the snapshot that the next write makes due.
+            if node is not None and node.consensus.snapshots.is_busy:
+                return ("logs are compacted", f"{name} hasn't finished its snapshot")
         return None
 
     def _fail(self, invariant: str, reason: str, start_description: str) -> NoReturn:
@@ -216,6 +257,10 @@ class Recovery:
         learners = [f"m{id}" for id in raft.membership.learners]
         if waiting := [name for name in inside if name in learners]:
             return ("learners are promoted", f"{waiting[0]} is still a learner")
+        for name in filter(self._caught_up.__contains__, inside):
+            host = self.world.host(name)
+            if reason := explain_missing_compaction(self.plan, host, self._caught_up[name]):
+                return ("logs are compacted", reason)
         for name in inside:
             progress = raft.progress.get(raft_id(name))
             if name == f"m{raft.id}" or progress is None:
