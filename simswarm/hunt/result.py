@@ -21,6 +21,7 @@ from heapq import merge
 from operator import attrgetter
 
 from simswarm import __version__
+from simswarm.check.history import Operation
 from simswarm.check.invariant import Invariant
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.planfile import Finding, locate_faults, scenario_to_finding, write
@@ -59,7 +60,8 @@ from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base import values
+from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
 
@@ -100,6 +102,22 @@ class HuntRun(Run):
             invariants,
             _checkpoints=outcome.checkpoints,
             remarks=remarks,
+        )
+
+    @cached_property
+    def history(self) -> Sequence[Operation]:
+        """The clients' operations in the order of their starts, with times in seconds.
+
+        An operation without a response has no `end`. Clients with numbers up to 0 are the probes
+        that test the group's recovery.
+        """
+        return tuple(
+            values.replace(
+                operation,
+                start=operation.start / SECOND,
+                end=None if operation.end is None else operation.end / SECOND,
+            )
+            for operation in sorted(self.outcome.history, key=attrgetter("start"))
         )
 
     @cached_property

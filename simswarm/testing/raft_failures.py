@@ -27,7 +27,7 @@ from hypothesis import currently_in_test_context, event, note
 from simswarm.files.userfiles import write_file
 from simswarm.hunt.planfile import Finding
 from simswarm.hunt.raft.plan import Plan
-from simswarm.hunt.raft.run import PASSED, VIOLATED, OracleSet, Outcome
+from simswarm.hunt.raft.run import PASSED, UNKNOWN, VIOLATED, OracleSet, Outcome
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.raft.states import PROBES
 from simswarm.hunt.raft.user_invariant import InvariantFunction
@@ -113,7 +113,8 @@ def _search(example: RaftExample, options: RaftOptions) -> HuntRun:
 
 def _report_coverage(finished_run: HuntRun) -> None:
     """Add a run to the statistics that `pytest --hypothesis-show-statistics` prints."""
-    event("verdict", finished_run.outcome.verdict)
+    verdict = finished_run.outcome.verdict
+    event("verdict", "unknown, linearizability undecided" if verdict == UNKNOWN else verdict)
     event("managers", finished_run.finding.plan.members)
     for planned in finished_run.scenario.events:
         event("planned event", planned.verb)
@@ -143,7 +144,9 @@ def _shrink(example: RaftExample, test: _Test) -> None:
 
     outcome = play(original.plan)
     if outcome.violated:
-        shrinker = build_plan_shrinker(original.plan, outcome, play=play, sizes=example.sizes)
+        shrinker = build_plan_shrinker(
+            original.plan, outcome, play=play, sizes=example.sizes, fixed=example.fixed
+        )
         example.finding = replace(original, plan=shrinker.shrink())
     example.is_shrunk = True
 

@@ -9,8 +9,13 @@ import pytest
 from hypothesis import Phase, find, given, seed, settings
 
 import simswarm
+from simswarm.check.history import Register, check
+from simswarm.hunt.planfile import Finding
+from simswarm.hunt.raft.plan import Pause, Plan
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from simswarm.swarm.base.values import replace
 from simswarm.testing import SETTINGS, raft_failures, raft_runs, simulate
+from simswarm.testing.raft_examples import RaftExample
 from tests.hunt.raft_mutants import RAFT_MUTANTS
 from tests.paths import ROOT
 
@@ -145,8 +150,86 @@ def test_without_checks_a_violation_is_returned_unshrunk():
         ({"managers": "3"}, InvalidSpec, "managers: expected a number"),
         ({"profile": "election"}, InvalidSpec, "unknown profile 'election'"),
         ({"mutant": "X99"}, Unsupported, "no planted bug 'X99'"),
+        ({"raft": {"prevote": True}}, InvalidSpec, "can't fix 'prevote'; did you mean 'pre_vote'"),
+        ({"raft": {"snapshot_interval": 5}}, InvalidSpec, "can't fix 'snapshot_interval'"),
+        ({"raft": {"pre_vote": 3}}, InvalidSpec, "pre_vote"),
+        ({"raft": {"tick": "1ms"}}, InvalidSpec, "expected a tick of 20ms to 1s"),
+        ({"raft": {"election_tick": 2}}, InvalidSpec, "over twice heartbeat_tick"),
+        ({"raft": {"check_quorum": False}, "profile": "leases"}, InvalidSpec, "needs check_quorum"),
     ],
 )
 def test_wrong_arguments_are_refused_before_anything_is_drawn(arguments, error, message):
     with pytest.raises(error, match=message):
         raft_runs(**arguments)
+
+
+# ── fixed settings ───────────────────────────────────────────────────────────────────────────
+
+FIXED_SETTINGS = [
+    {"pre_vote": False},
+    {"pre_vote": True, "check_quorum": False},
+    {"check_quorum": True, "heartbeat_tick": 4},
+    {"tick": "1s", "election_tick": 10},
+    {"tick": "20ms", "election_tick": 3, "check_quorum": False},
+]
+
+
+def assert_settings(scenario, raft):
+    expected = simswarm.load_scenario({"simswarm": 1, "cluster": {"raft": raft}}).cluster.raft
+    for key in raft:
+        assert getattr(scenario.cluster.raft, key) == getattr(expected, key)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("raft", FIXED_SETTINGS, ids=str)
+@pytest.mark.parametrize("examples", [8, pytest.param(300, marks=pytest.mark.soak)])
+def test_every_member_has_the_fixed_settings_and_passes(raft, examples):
+    def has_fixed_pre_vote(members):
+        for member in members.values():
+            assert member.config.pre_vote == raft.get("pre_vote", member.config.pre_vote)
+
+    @given(raft_runs(raft=raft))
+    @settings(FIRST, max_examples=examples)
+    def test(example):
+        assert_settings(simulate(example, invariant=has_fixed_pre_vote).scenario, raft)
+
+    test()
+
+
+@pytest.mark.slow
+def test_shrinking_keeps_the_fixed_settings():
+    raft = {"pre_vote": True, "tick": "30ms", "election_tick": 6}
+    example = find(raft_runs(mutant="E01", raft=raft), lambda _: True, settings=FIRST)
+    with pytest.raises(AssertionError) as failed:
+        simulate(example)
+    text = str(failed.value).split("\n", 1)[1]
+    assert count_faults(text) < len(example.finding.plan.faults)
+    assert_settings(simswarm.load_scenario(text), raft)
+
+
+# ── the history ──────────────────────────────────────────────────────────────────────────────
+
+
+def test_the_history_has_the_operations_of_the_clients_in_seconds():
+    run = simulate(RaftExample(Finding(Plan(fault_phase=900, faults=(Pause(600, "m1", 900),)))))
+    assert {operation.op for operation in run.history} == {"read", "write", "append", "cas"}
+    assert 0.5 < max(operation.start for operation in run.history) < run.result["simulated_seconds"]
+    assert check(run.history, Register())
+    altered = [replace(operation, output="never written") for operation in run.history]
+    assert not check([item for item in altered if item.op == "read"], Register())
+
+
+def test_a_run_that_ends_with_a_violation_has_its_pending_operations():
+    def has_few_entries(members):
+        return all(raft.last_index < 5 for raft in members.values())
+
+    run = simulate(RaftExample(Finding(Plan())), invariant=has_few_entries, check=False)
+    assert any(operation.end is None for operation in run.history)
+
+
+def test_the_statistics_name_a_run_whose_linearizability_is_undecided(monkeypatch):
+    events = []
+    monkeypatch.setattr("simswarm.hunt.raft.clients.HISTORY_STEPS", 1)
+    monkeypatch.setattr(raft_failures, "event", lambda *event: events.append(event))
+    raft_failures._report_coverage(simulate(RaftExample(Finding(Plan(fault_phase=900)))))
+    assert ("verdict", "unknown, linearizability undecided") in events

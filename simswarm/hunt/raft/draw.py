@@ -29,6 +29,11 @@ from typing import Any, NamedTuple
 from simswarm.hunt.raft.chooser import Draw, PlanChooser
 from simswarm.hunt.raft.dense import draw_dense_faults
 from simswarm.hunt.raft.fault_generators import KINDS
+from simswarm.hunt.raft.fixed_settings import (
+    NOTHING_FIXED,
+    FixedSettings,
+    compute_shortest_election_ticks,
+)
 from simswarm.hunt.raft.plan import (
     NETWORKS,
     OUTSIDES,
@@ -269,10 +274,17 @@ class _RandomBooleanSource:
         return bool(yes)
 
 
-def generate_plan(seed: int, profile: str = "swarm", *, members: int | None = None) -> Plan:
+def generate_plan(
+    seed: int,
+    profile: str = "swarm",
+    *,
+    members: int | None = None,
+    fixed: FixedSettings = NOTHING_FIXED,
+) -> Plan:
     """Generate a run's settings and faults from a random seed and a fuzzing profile.
 
-    The initial number of members is random too, unless `members` is given.
+    The initial number of members is random too, unless `members` is given, and so are the settings
+    that aren't `fixed`.
 
     Raises:
         InvalidSpec: there is no such profile.
@@ -280,11 +292,11 @@ def generate_plan(seed: int, profile: str = "swarm", *, members: int | None = No
     # A stream of its own, so that a seed's sparse plan is the same here and in the lab.
     draw = Entropy(seed, "/hunt/dense").integer
     if _get_profile(profile).has_dense_plans and draw(0, 1):
-        plan = _draw_dense_plan(draw, members)
+        plan = _draw_dense_plan(draw, members, fixed)
     else:
-        plan = generate_sparse_plan(seed, profile, members=members)
+        plan = generate_sparse_plan(seed, profile, members=members, fixed=fixed)
     if PROFILES[profile].is_own_raft:
-        return _draw_own_raft_settings(PlanChooser(draw, plan))
+        return replace(_draw_own_raft_settings(PlanChooser(draw, plan)), **fixed.fields)
     return plan
 
 
@@ -294,7 +306,7 @@ def _get_profile(name: str) -> Profile:
     return PROFILES[name]
 
 
-def _draw_dense_plan(draw: Draw, members: int | None) -> Plan:
+def _draw_dense_plan(draw: Draw, members: int | None, fixed: FixedSettings) -> Plan:
     """Draw a plan with short timeouts, tiny sizes, and many faults of a few kinds."""
     members = members or GROUP_SIZES[draw(0, len(GROUP_SIZES) - 1)]
     plan = replace(_draw_fault_free_plan(draw, members, clients=(2, 2, 3)), election_ticks=3)
@@ -303,6 +315,7 @@ def _draw_dense_plan(draw: Draw, members: int | None) -> Plan:
     plan = replace(plan, fault_phase=DENSE_TICKS * plan.tick, think=plan.tick * draw(1, 2))
     if enabled["snapshots"]:
         plan = replace(plan, snapshot_every=draw(1, 4), snapshot_keep=draw(0, 1))
+    plan = fixed.fit(plan)
     faults = [Campaign(1, plan.names[0]), *draw_dense_faults(draw, plan)]
     faults.sort(key=attrgetter("at"))
     return replace(plan, faults=_limit_disk_losses(plan, faults))
@@ -311,7 +324,7 @@ def _draw_dense_plan(draw: Draw, members: int | None) -> Plan:
 def _draw_own_raft_settings(chooser: PlanChooser) -> Plan:
     """Return the chooser's plan with the sizes, limits and checks that only our own Raft has."""
     plan = replace(chooser.plan, transfer_to_all=chooser.draw_integer(0, 3) == 0)
-    if plan.election_ticks >= 5:  # A follower must be able to miss a heartbeat.
+    if plan.election_ticks >= compute_shortest_election_ticks(heartbeat_ticks=2):
         plan = replace(plan, heartbeat_ticks=chooser.pick(1, 1, 1, 2))
     if plan.snapshot_every:
         # With large values, tiny chunks would make a run slow without adding a new situation.
@@ -327,7 +340,9 @@ def _draw_own_raft_settings(chooser: PlanChooser) -> Plan:
     return plan
 
 
-def generate_sparse_plan(seed: int, profile: str, *, members: int | None = None) -> Plan:
+def generate_sparse_plan(
+    seed: int, profile: str, *, members: int | None = None, fixed: FixedSettings = NOTHING_FIXED
+) -> Plan:
     """Generate a plan with a random subset of a profile's faults, as the lab uses it.
 
     Raises:
@@ -344,7 +359,7 @@ def generate_sparse_plan(seed: int, profile: str, *, members: int | None = None)
     frequent = _RandomBooleanSource(draw, 1)
     enabled = {name: name in chosen.features and frequent.next() for name in FEATURES}
     enabled |= {name: True for name in chosen.always if name in FEATURES}
-    plan = _draw_raft_feature_settings(draw, plan, enabled)
+    plan = fixed.fit(_draw_raft_feature_settings(draw, plan, enabled))
     chooser = PlanChooser(draw, plan)
     faults: list[Fault] = []
     if chosen.kinds and chosen.is_own_raft and chooser.draw_integer(0, 3):

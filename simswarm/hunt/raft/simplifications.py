@@ -16,6 +16,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from simswarm.hunt.raft.fixed_settings import NOTHING_FIXED, FixedSettings
 from simswarm.hunt.raft.plan import (
     Crash,
     CrashOnEvent,
@@ -46,10 +47,12 @@ def build_plan_shrinker(
     play: Callable[[Plan], Outcome] = play,
     on_best: Callable[[Plan, Outcome, int], None] | None = None,
     sizes: Container[int] | None = None,
+    fixed: FixedSettings = NOTHING_FIXED,
 ) -> PlanShrinker:
     """Return a shrinker for a plan that violates an invariant.
 
-    `play` runs a plan; `sizes` are the numbers of members that it may have (default: any).
+    `play` runs a plan; `sizes` are the numbers of members that it may have (default: any), and
+    `fixed` the settings that it must keep.
     """
     assert outcome.violated, "only a failing run can be shrunk"
 
@@ -66,7 +69,9 @@ def build_plan_shrinker(
         (_shorten_fault_phase, Shrinker.remove_items, _simplify_settings, _simplify_faults),
         fails,
         allowed=lambda smaller: (
-            (sizes is None or smaller.members in sizes) and _is_valid_plan(smaller)
+            (sizes is None or smaller.members in sizes)
+            and _is_valid_plan(smaller)
+            and fixed.are_kept_by(smaller)
         ),
         final=_simplify_seed,
         budget=budget,
