@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import gc
 import runpy
 import sys
 from functools import partial
@@ -13,7 +14,7 @@ import pytest
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.trace import create_trace_record
-from tools.benchmarks.random_bugs import measurement, page, trials
+from tools.benchmarks.random_bugs import deletions, measurement, page, trials
 from tools.benchmarks.random_bugs.changes import draw, locate, sites_in
 from tools.benchmarks.random_bugs.listing import listing
 from tools.benchmarks.random_bugs.measurement import Plan, in_children, measure, read
@@ -204,3 +205,25 @@ def test_only_the_changes_that_were_found_are_hunted_again(tmp_path, monkeypatch
 def test_a_child_that_dies_is_an_error():
     with pytest.raises(RuntimeError, match="the process for one ended without a result"):
         list(in_children({"one": partial(sys.exit, 1)}, 1))
+
+
+@pytest.mark.slow
+def test_deletions_in_raft_are_tried_and_every_survivor_is_listed():
+    gc.unfreeze()  # The planter finds the functions among the collector's objects.
+    try:
+        results = deletions.measure("training", size=12, jobs=1, count=3)
+    finally:
+        gc.freeze()
+    assert {change.file.partition("/")[0] for change in results} <= set(deletions.PACKAGES)
+    found = sum(trial.verdict == "found" for trial in results.values())
+    assert 0 < found < len(results) == 12
+    lines = list(deletions.format_section(results))
+    assert any(f"failed for {found} of 12" in line for line in lines)
+    assert sum(line.startswith("| `") for line in lines) == 12 - found
+
+
+def test_the_section_on_deletions_replaces_only_itself(tmp_path):
+    path = tmp_path / "detection-power.md"
+    path.write_text(f"# Hunts\n\n{page.DELETIONS_HEADING}\n\nold\n")
+    page.replace_deletions(tmp_path, f"{page.DELETIONS_HEADING}\n\nnew\n")
+    assert path.read_text() == f"# Hunts\n\n{page.DELETIONS_HEADING}\n\nnew\n"

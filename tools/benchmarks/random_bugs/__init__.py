@@ -4,7 +4,7 @@
 
 Reading order: `changes` (the operators and the samples), `planting` (replaces a function's code),
 `trials` (hunts one change), `measurement` (hunts all, and keeps the journal), `listing` and `page`
-(show the results).
+(show the results). `deletions` reuses them to measure the property test of Raft.
 
 A measurement imports the simswarm of the commit that it measures. So this package may use only
 those names of simswarm that all measured commits have.

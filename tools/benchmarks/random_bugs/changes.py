@@ -66,10 +66,10 @@ class Site:
     replacement: ast.AST = field(repr=False)
 
 
-def sites_under(root: Path) -> list[Site]:
-    """Return all changes to the swarm of a copy of the repository."""
+def sites_under(root: Path, packages: Sequence[str] = PACKAGES) -> list[Site]:
+    """Return all changes to these packages of the swarm, in a copy of the repository."""
     swarm = root / "simswarm" / "swarm"
-    paths = [path for package in PACKAGES for path in sorted((swarm / package).rglob("*.py"))]
+    paths = [path for package in packages for path in sorted((swarm / package).rglob("*.py"))]
     files = [path.relative_to(swarm).as_posix() for path in paths]
     return [
         site

@@ -16,6 +16,7 @@ from tools.origin import written_by
 
 NAME = "detection-power"
 COMMAND = "python -m tools.benchmarks.random_bugs"
+DELETIONS_HEADING = "## The property test of Raft"
 CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
     ("**not reached**: no hunt executes the changed code", lambda t: t.verdict == "not reached"),
     ("**without effect**: every trace stays the same", lambda t: t.verdict == "without effect"),
@@ -45,8 +46,27 @@ def write(measurement: Measurement, folder: Path) -> None:
         *_unseen(planted),
         *_method(measurement, gone=len(trials) - len(planted)),
     ]
-    (folder / f"{NAME}.md").write_text("\n".join(lines), encoding="utf-8")
+    _, deletions = _split_page(folder)
+    _write_page(folder, "\n".join(lines), deletions)
     _write_csv(trials, folder / f"{NAME}.csv")
+
+
+def replace_deletions(folder: Path, section: str) -> None:
+    """Replace the page's last section, which `deletions.py` measures."""
+    hunts, _ = _split_page(folder)
+    _write_page(folder, hunts, section)
+
+
+def _split_page(folder: Path) -> tuple[str, str]:
+    path = folder / f"{NAME}.md"
+    text = path.read_text(encoding="utf-8") if path.exists() else ""
+    hunts, heading, deletions = text.partition(DELETIONS_HEADING)
+    return hunts, heading + deletions
+
+
+def _write_page(folder: Path, *parts: str) -> None:
+    text = "\n\n".join(part.strip() for part in parts if part)
+    (folder / f"{NAME}.md").write_text(f"{text}\n", encoding="utf-8")
 
 
 def _head(measurement: Measurement, trials: Sequence[Trial]) -> list[str]:
@@ -57,9 +77,9 @@ def _head(measurement: Measurement, trials: Sequence[Trial]) -> list[str]:
         "to manager, agent, node and gossip were planted one at a time, and each was hunted for "
         f"{measurement.plan.budget:g} CPU seconds. {written_by(f'{COMMAND} page')}.",
         "",
-        f"The hunts found {_share(trials)}. The interval is an exact 95 % confidence interval. "
-        "Every change that isn't found counts as missed, although some of those changes are "
-        "harmless.",
+        f"The hunts found {format_share(trials)}. The interval is an exact 95 % confidence "
+        "interval. Every change that isn't found counts as missed, although some of those changes "
+        "are harmless.",
         "",
         f"The measured code is {_described(measurement)}.",
         "",
@@ -74,7 +94,8 @@ def _described(measurement: Measurement) -> str:
     return f"commit `{measurement.plan.commit[:8]}`, where that time allows {hunts}{left_out}"
 
 
-def _share(trials: Sequence[Trial]) -> str:
+def format_share(trials: Sequence[Trial]) -> str:
+    """Return the number and the share of the found changes, with a 95 % confidence interval."""
     if not trials:
         return "0 of 0"
     found = sum(trial.verdict == "found" for trial in trials)
