@@ -82,9 +82,8 @@ lint-js:
 format-js:
 	$(BIOME) format --write simswarm tools
 
-# Regenerate the pictures and the command reference, then build the site and its gallery in build/site.
+# Regenerate the command reference, then build the site and its gallery in build/site.
 docs: $(VENV)/.test
-	$(BIN)/python -m tools.pictures
 	$(BIN)/python -m tools.command_reference
 	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs --doctree-dir build/doctrees . build/site
 	$(BIN)/python -m tools.gallery build/site

@@ -6,6 +6,7 @@ from pathlib import Path
 import simswarm
 
 sys.path.insert(0, str(Path(__file__).parent))  # for the extensions in this directory
+sys.path.append(str(Path(__file__).parents[1]))  # for `tools`
 
 project = "simswarm"
 version = release = simswarm.__version__

@@ -9,6 +9,8 @@ import re
 
 from sphinx.application import Sphinx
 
+from tools.site.repository import find_repository
+
 FRONT_PAGE = "README"
 GUIDES = {
     "docs/how-to/replay": "Crash a leader or partition the network, and repeat the run exactly.",
@@ -103,6 +105,9 @@ PLAYGROUND_PICTURE = re.compile(r"^!\[.+\]\(docs/pictures/playground\.png\)$", r
 PLAYGROUND_BUTTON = """\
 <p class="playground"><a href="{root}play/index.html">Open the playground</a>
 It runs in your browser, without an installation or an account.</p>"""
+PLAYGROUND_INVITATION = """\
+At its prompt, type `simswarm run outage.yaml` to get the verdict of the example below. To test your
+own stack, paste it into the *Files* tab as `stack.yml`, and type `simswarm init stack.yml`."""
 PLAYGROUND_GUIDES = ("docs/how-to/teaching", "docs/how-to/playground")
 """The pages that have the button below their title."""
 GALLERY_ENTRY = re.compile(r"^- \[(?P<title>.+)\]\((?P<file>\S+)\) `(?P<name>\S+)`", re.MULTILINE)
@@ -137,7 +142,15 @@ def link_playground(_app: Sphinx, page: str, source: list[str]) -> None:
         # Sphinx fills an empty link with the title of its target.
         uses = "\n".join(f"- **[]({guide}.md).** {summary}" for guide, summary in GUIDES.items())
         picture = r'<a href="play/index.html">\g<0></a>'
-        source[0] = PLAYGROUND_PICTURE.sub(f"{button}\n\n{uses}\n\n{picture}", source[0])
+        parts = [button, PLAYGROUND_INVITATION, uses, picture]
+        source[0] = PLAYGROUND_PICTURE.sub("\n\n".join(parts), source[0])
+
+
+def link_repository(_app: Sphinx, page: str, source: list[str]) -> None:
+    """Link the repository from the instructions to clone it, and from the sidebar."""
+    if page == FRONT_PAGE and (address := find_repository()):
+        source[0] = source[0].replace("this repository", f"[this repository]({address})")
+        source[0] += format_toctree([f"Source code <{address}>"])
 
 
 def link_viewer_pages(_app: Sphinx, page: str, source: list[str]) -> None:
@@ -152,4 +165,5 @@ def setup(app: Sphinx) -> None:
     """Register the event handlers of this file."""
     app.connect("source-read", add_sidebar)
     app.connect("source-read", link_playground)
+    app.connect("source-read", link_repository)
     app.connect("source-read", link_viewer_pages)

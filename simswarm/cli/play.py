@@ -147,13 +147,13 @@ def _load_scenario(
 
 def _parse_nodes(text: str) -> tuple[str, ...]:
     """Parse `--nodes`: a number, or names separated by commas."""
-    from simswarm.play.playground import MAX_NODES
+    from simswarm.play.playground import parse_nodes
+    from simswarm.swarm.base.errors import ScenarioError
 
-    if not text.lstrip("-").isdecimal():
-        return tuple(name.strip() for name in text.split(","))
-    if len(text) > 9 or not 1 <= int(text) <= MAX_NODES:
-        raise InvalidUsage(f"--nodes: expected between 1 and {MAX_NODES} machines, found {text}")
-    return tuple(f"node{number}" for number in range(1, int(text) + 1))
+    try:
+        return parse_nodes(text)
+    except ScenarioError as error:
+        raise InvalidUsage(f"--nodes: {error}") from None
 
 
 def _run_terminal(playground: Playground, lesson: Lesson | None, *, is_script: bool) -> None:

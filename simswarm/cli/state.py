@@ -32,6 +32,8 @@ class State:
     def __init__(self) -> None:
         self.owns_process = False
         """True in the program `simswarm`; False if another program calls the commands."""
+        self.is_in_browser = False
+        """True at the static page's prompt, which has only `init`, `check`, `run` and `replay`."""
         self.reset()
 
     def reset(self) -> None:

@@ -27,10 +27,10 @@ STRATEGY = Annotated[
 
 def apply_strategy_option(scenario: Scenario, option: str | None) -> Scenario:
     """Return the scenario with the function that `--strategy` names, if the option is given."""
-    from simswarm.files.strategy_file import load_strategy
-
     if option is None:
         return scenario
+    from simswarm.files.strategy_file import load_strategy
+
     if scenario.hunt is not None:
         raise InvalidUsage("a Raft hunt has no tasks to place; leave out --strategy")
     return scenario.with_strategy(load_strategy(option))
@@ -49,7 +49,6 @@ def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool =
         StrategyError: The run used a function, and the option is missing.
     """
     from simswarm import api
-    from simswarm.files.strategy_file import load_strategy
     from simswarm.runner.support import require_strategy_function
     from simswarm.scenario.loading.load import load_locked
     from simswarm.swarm.base.values import replace
@@ -62,6 +61,8 @@ def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool =
         return scenario
     if not used.is_custom:
         raise InvalidUsage(f"this run used the built-in strategy {used.name}; leave out --strategy")
+    from simswarm.files.strategy_file import load_strategy
+
     given = load_strategy(option)
     # A run from Python knows a lambda or a closure only by its own name, not by its variable's.
     if used.name not in (given.name, get_function_name(given.function)):

@@ -73,6 +73,22 @@ class ClockOwner(Protocol):
     def on_command(self) -> None:
         """Observe the playground after a command line has ended."""
 
+    def describe_progress(self) -> str:
+        """Return the title of a session that is saved now."""
+
+
+def parse_nodes(text: str) -> tuple[str, ...]:
+    """Return the machines' names for a number, or for names separated by commas.
+
+    Raises:
+        ScenarioError: The number is out of range.
+    """
+    if not text.removeprefix("-").isdecimal():
+        return tuple(name.strip() for name in text.split(","))
+    if len(text) > 9 or not 1 <= int(text) <= MAX_NODES:
+        raise ScenarioError(f"expected between 1 and {MAX_NODES} machines, found {text}")
+    return tuple(f"node{number}" for number in range(1, int(text) + 1))
+
 
 def load_start_scenario(
     file: str | None = None,

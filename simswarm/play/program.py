@@ -63,6 +63,10 @@ class FrontEnd(Protocol):
         """Open an in-memory file, which may not exist yet, or raise `CommandError`."""
         ...
 
+    def go_to_step(self, number: int) -> None:
+        """Go to a step of the lesson once the command line has ended, or raise `CommandError`."""
+        ...
+
 
 @dataclass(frozen=True)
 class ContainerShell:

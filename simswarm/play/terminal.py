@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -16,10 +15,14 @@ from simswarm.play.completion import complete
 from simswarm.play.lessons import (
     Lesson,
     LessonProgress,
-    format_overdue_step,
+    format_current_step,
     format_progress,
+    format_stuck_step,
     format_unfinished_step,
     format_wait,
+    play_until_paused,
+    require_step,
+    skip_to_step,
     start_lesson,
 )
 from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
@@ -27,8 +30,7 @@ from simswarm.play.program import NOT_FOUND, CommandError
 from simswarm.play.prompt import Prompt, is_blank
 from simswarm.play.stepping import EventReader
 from simswarm.serve.endpoints.simulation_control import list_violations
-from simswarm.serve.session import MANUAL, MAX_SPEED_FACTOR, TURN_SECONDS
-from simswarm.swarm.base.errors import describe_os_error
+from simswarm.swarm.base.errors import ScenarioError, describe_os_error
 from simswarm.swarm.base.printable import printable
 
 _CLEAR_SCREEN = "\x1b[H\x1b[2J"
@@ -59,6 +61,8 @@ class Terminal:
         self._lesson: LessonProgress | None = None
         self._shown_steps: int | None = None
         """The number of steps that were done when the lesson's text was last printed."""
+        self._requested_step: int | None = None
+        """The step that the running command line has asked to go to."""
         self._violations: set[str] = set()
         self._has_unknown_command = False
         self._has_unfinished_lesson = False
@@ -94,6 +98,16 @@ class Terminal:
             f"`cat > {path} <<'EOF'`, or change it with `sed -i`"
         )
 
+    def go_to_step(self, number: int) -> None:
+        """Go to a step of the lesson once the running command line has ended."""
+        if self._lesson is None:
+            raise CommandError("sim: there is no lesson; `simswarm play --lesson NAME` starts one")
+        try:
+            require_step(self._lesson.lesson, number)
+        except ScenarioError as error:
+            raise CommandError(f"sim: {error}") from None
+        self._requested_step = number
+
     @property
     def outcome(self) -> TerminalOutcome:
         """The problems so far."""
@@ -106,24 +120,63 @@ class Terminal:
         if self._playground.differs_from_recording:
             self.notify(DIFFERENT_RUN_WARNING)
         if lesson is not None:
-            self._lesson = await start_lesson(self._playground, lesson)
-            self.prompt.close()  # The lesson has replaced the machines.
-            self.prompt = Prompt(self._playground, self)
-            await self._continue_lesson(self._lesson)
+            await self._start_lesson(lesson, step=1)
         self._report_violations()
 
+    async def _start_lesson(self, lesson: Lesson, step: int) -> None:
+        self._lesson = progress = await start_lesson(self._playground, lesson)
+        self.prompt.close()  # The lesson has replaced the machines.
+        self.prompt = Prompt(self._playground, self)
+        was_interactive = self.is_interactive
+        self.is_interactive = False  # Nobody presses Ctrl-C for a replayed command.
+        try:
+            await skip_to_step(self._playground, progress, step, self._replay_command)
+        except ScenarioError as error:
+            self.notify(f"sim: {error}")
+        finally:
+            self.is_interactive = was_interactive
+        self._requested_step = None
+        if self._shown_steps is not None:
+            self.notify(format_current_step(progress))
+            self._shown_steps = progress.done
+        await self._continue_lesson(progress)
+
+    async def _replay_command(self, node: str, text: str) -> None:
+        login = [] if self.prompt.node == node else [f"ssh {node}"]
+        for command in _split_commands([*login, *text.splitlines()], self.prompt):
+            self.echo(command)
+            await self._execute(command)
+
+    def echo(self, command: str) -> None:
+        """Print the first line of a command that nobody has typed."""
+        first_line = command.partition("\n")[0]
+        self.write(f"{self.prompt.node}$ {first_line}\n")
+
     async def run_command(self, command: str) -> None:
-        """Run a command, and print its exit status unless it is 0."""
+        """Run a command, and print its exit status unless it is 0. Then continue the lesson."""
+        status = await self._execute(command)
+        # At a keyboard, the user has already seen and corrected the typo.
+        self._has_unknown_command |= status == NOT_FOUND and not self.is_interactive
+        self._report_violations()
+        if (progress := self._lesson) is None:
+            return
+        step = progress.current_step
+        is_step_command = step is not None and step.command == command.strip()
+        if self._requested_step is not None:
+            await self._start_lesson(progress.lesson, self._requested_step)
+        elif is_step_command and progress.done == self._shown_steps and not self.prompt.is_asking:
+            self.notify(format_stuck_step(progress))
+        else:
+            await self._continue_lesson(progress)
+        self._report_violations()
+
+    async def _execute(self, command: str) -> int:
         status = await self.prompt.execute(command)
         if self._is_line_open:
             self.write("\n")
         if status:
             self.write(f"[exit {status}]\n")
-        # At a keyboard, the user has already seen and corrected the typo.
-        self._has_unknown_command |= status == NOT_FOUND and not self.is_interactive
-        if self._lesson is not None:
-            await self._continue_lesson(self._lesson)
-        self._report_violations()
+        return status
 
     def interrupt(self) -> None:
         """Stop the running command, or the wait of a lesson, as Ctrl-C does."""
@@ -136,13 +189,11 @@ class Terminal:
         self._report_progress(lesson)
         while lesson.is_waiting and (step := lesson.current_step) is not None:
             events = EventReader(self._playground)
-            self._playground.session.set_speed(MAX_SPEED_FACTOR)
-            while self._playground.session.speed != MANUAL:
-                await asyncio.sleep(TURN_SECONDS / 10)
+            await play_until_paused(self._playground)
             self.notify(format_wait(events.read(step.layer), self._playground.session.now))
             if lesson.done == self._shown_steps:
                 if lesson.is_overdue:
-                    self.notify(format_overdue_step(lesson))
+                    self.notify(format_stuck_step(lesson))
                 return
             self._report_progress(lesson)
 
@@ -167,8 +218,7 @@ class Terminal:
 async def run_script(terminal: Terminal, lines: Iterable[str]) -> None:
     """Run every command of a script, and print each command's first line before its output."""
     for command in _split_commands(lines, terminal.prompt):
-        first_line = command.partition("\n")[0]
-        terminal.write(f"{terminal.prompt.node}$ {first_line}\n")
+        terminal.echo(command)
         await terminal.run_command(command)
     terminal.report_unfinished_lesson()
 

@@ -104,3 +104,10 @@ def test_deploying_an_env_file_announces_the_fingerprints(setting: str, warns: b
 )
 def test_a_mistake_in_a_stack_file_gets_a_specific_hint(stack: str, hint: str) -> None:
     assert hint in run_script(DEPLOY, files={"s.yml": stack}).last.output
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"), [("simswarm run a.yaml", "your own machine"), ("ip addr", "hostname -i")]
+)
+def test_a_missing_program_points_to_its_replacement(line: str, hint: str) -> None:
+    assert hint in run_script(line).last.output

@@ -179,11 +179,10 @@ def test_a_wait_in_vain_stops_at_the_limit() -> None:
     asyncio.run(take())
 
 
-def test_the_terminal_offers_a_rewind_that_undoes_the_mistake() -> None:
+def test_the_terminal_offers_to_go_to_a_step_that_has_waited_in_vain() -> None:
     lesson = build_lesson(NODE_IS_DOWN)
     offered = ""  # stands for the command in the last notice
-    lines = ("sim crash node3", "echo")
-    recording, notices = asyncio.run(take_in_terminal(lesson, "sim crash node2", offered, *lines))
+    recording, notices = asyncio.run(take_in_terminal(lesson, "sim crash node2", offered, "echo"))
     assert "didn't happen within 120 s" in notices
     assert "The lesson is complete" in notices
     assert "crash: node2" not in recording

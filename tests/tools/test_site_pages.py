@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import os
 import re
 import subprocess
 import sys
@@ -25,7 +26,9 @@ def site(tmp_path_factory):
     directory = tmp_path_factory.mktemp("site")
     sphinx = [sys.executable, "-m", "sphinx", "--quiet", "--conf-dir", ROOT / "docs"]
     pages = "include_patterns=README.md,docs/how-to/*.md,docs/reference/api/store.md"
-    subprocess.run([*sphinx, "--define", pages, ROOT, directory], check=True, capture_output=True)
+    workflow = {"GITHUB_SERVER_URL": "https://example.org", "GITHUB_REPOSITORY": "us/simswarm"}
+    command = [*sphinx, "--define", pages, ROOT, directory]
+    subprocess.run(command, check=True, capture_output=True, env=os.environ | workflow)
     return directory
 
 
@@ -41,6 +44,12 @@ def test_the_front_page_leads_with_the_playground_and_the_five_guides(site):
     links = re.findall(r'href="([^"#]+)"', article)
     assert len(GUIDES) == 5
     assert links[:6] == ["play/index.html", *(f"docs/{guide}.html" for guide in GUIDES)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("page", ["README", "docs/how-to/teaching"])
+def test_every_page_links_to_the_repository(site, page):
+    assert 'href="https://example.org/us/simswarm"' in (site / f"{page}.html").read_text()
 
 
 @pytest.mark.slow

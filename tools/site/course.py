@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -10,8 +11,11 @@ import msgspec
 from simswarm.files.yamltext import Document
 from simswarm.play.course_files import copy_directory
 from simswarm.play.lessons.loading import SHIPPED_DIRECTORY, load_lesson
+from simswarm.play.shell import HOME
 from simswarm.scenario.text.files import read_text
 from tools.site.downloads import BuildError
+
+_README = Path(__file__).parents[2] / "README.md"
 
 
 def find_lesson_files(directory: Path) -> list[Path]:
@@ -43,4 +47,11 @@ def encode_course(directory: Path | None) -> bytes:
     for path in [*paths, *sorted(SHIPPED_DIRECTORY.glob("*.yaml"))]:
         name = load_lesson(str(path)).name
         lessons.setdefault(name, {"name": name, **Document(*read_text(path)).data})
-    return msgspec.json.encode({"lessons": list(lessons.values()), "files": files})
+    examples = {f"{HOME}/outage.yaml": _read_first_example()}
+    return msgspec.json.encode({"lessons": list(lessons.values()), "files": examples | files})
+
+
+def _read_first_example() -> bytes:
+    """Return the README's `outage.yaml`, which the front page invites visitors to run."""
+    (example,) = re.findall(r"(?ms)^# outage\.yaml$.*?(?=^```)", _README.read_text("utf-8"))
+    return str(example).encode()

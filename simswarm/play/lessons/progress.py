@@ -26,7 +26,7 @@ from simswarm.serve.request import matches_pattern
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.printable import printable
-from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 
 SETUP_LIMIT_SECONDS = 60
 """The real time after which the setup of a lesson fails."""
@@ -40,7 +40,6 @@ class Bookmark(NamedTuple):
     """A student's place in a lesson, with the times that a later rewind needs."""
 
     done_times: list[Instant]
-    start_times: dict[int, Instant]
     matched: FinishedCommand | None
 
 
@@ -62,8 +61,6 @@ class LessonProgress:
         """The number of the last command before the lesson's start or the latest rewind."""
         self._counted: set[int] = set()
         """The numbers of the commands that have completed a step."""
-        self._start_times: dict[int, Instant] = {}
-        """The session time at which each step has begun, by its index."""
         self._events = EventReader(playground)
         """The unread events. A wait also reads those of the command step just before it."""
         self._begin_step()
@@ -71,19 +68,16 @@ class LessonProgress:
     @property
     def bookmark(self) -> Bookmark:
         """The place from which `resume` continues."""
-        return Bookmark(list(self._done_times), dict(self._start_times), self._matched)
+        return Bookmark(list(self._done_times), self._matched)
 
     def resume(self, bookmark: Bookmark) -> None:
         """Continue from a bookmark, in a replay of the session in which it was taken."""
         self._done_times = list(bookmark.done_times)
         self._matched = bookmark.matched
         self._begin_step()
-        self._start_times = dict(bookmark.start_times)
 
     def _begin_step(self) -> None:
-        now = self._playground.session.now
-        self._start_times[self.done] = now
-        self._deadline = now + WAIT_LIMIT
+        self._deadline = self._playground.session.now + WAIT_LIMIT
         self.is_overdue = False
         """True if the current step has waited for `WAIT_LIMIT` in vain."""
 
@@ -102,11 +96,9 @@ class LessonProgress:
         """True if the current step waits instead of having a command."""
         return self.current_step is not None and self.current_step.wait_until is not None
 
-    def format_rewind_command(self) -> str:
-        """Return the command that goes back to the start of the latest step with a command."""
-        steps = enumerate(self.lesson.steps[: self.done])
-        latest = max((index for index, step in steps if step.command is not None), default=0)
-        return f"sim rewind --to {format_duration(self._start_times[latest])}"
+    def describe_progress(self) -> str:
+        """Name the lesson, and count its done steps."""
+        return f"Lesson {self.lesson.name}: {self.done} of {len(self.lesson.steps)} steps done"
 
     @property
     def has_matching_command(self) -> bool:
@@ -309,3 +301,6 @@ class _SetupFrontEnd:
 
     def open_editor(self, path: str) -> None:
         raise CommandError("a lesson's setup can't open an editor; use the key `files`")
+
+    def go_to_step(self, number: int) -> None:
+        raise CommandError("a lesson's setup can't go to a step")

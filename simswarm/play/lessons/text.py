@@ -14,7 +14,11 @@ WIDTH = 80
 MAX_EVENTS = 8
 OVERDUE_NOTICE = (
     f"That didn't happen within {WAIT_LIMIT // SECOND} s, probably because the swarm has taken "
-    "another course. Rewind to repeat the lesson's last command, or start the lesson again."
+    "another course."
+)
+_HELP = (
+    "If you get stuck, `sim goto N` goes to step N. It discards what you have typed, and replays "
+    "the lesson's own steps."
 )
 
 
@@ -29,20 +33,24 @@ def format_progress(progress: LessonProgress, since: int | None = None) -> str:
         return ""
     lesson = progress.lesson
     if since is None:
-        paragraphs = [_wrap(f"Lesson: {lesson.title}"), _wrap(lesson.question)]
+        paragraphs = [_wrap(f"Lesson: {lesson.title}"), _wrap(lesson.question), _wrap(_HELP)]
     else:
         paragraphs = [
             _wrap(f"Step {number} is done. {step.explanation or ''}")
             for number, step in enumerate(lesson.steps[since : progress.done], start=since + 1)
         ]
+    return printable("\n\n".join([*paragraphs, format_current_step(progress)]))
+
+
+def format_current_step(progress: LessonProgress) -> str:
+    """Return the current step with its command, or the conclusion of a complete lesson."""
+    lesson = progress.lesson
     if (step := progress.current_step) is None:
-        paragraphs.append(_wrap(f"The lesson is complete. {lesson.conclusion}"))
-    else:
-        place = "" if step.node is None else f", on {step.node}"
-        heading = f"Step {progress.done + 1} of {len(lesson.steps)}{place}"
-        action = step.command or f"(The clock runs until {step.wait_until}.)"
-        paragraphs += [_wrap(f"{heading}: {step.text}"), textwrap.indent(action, "    ")]
-    return printable("\n\n".join(paragraphs)) + "\n"
+        return _wrap(f"The lesson is complete. {lesson.conclusion}") + "\n"
+    place = "" if step.node is None else f", on {step.node}"
+    heading = f"Step {progress.done + 1} of {len(lesson.steps)}{place}"
+    action = step.command or f"(The clock runs until {step.wait_until}.)"
+    return f"{_wrap(f'{heading}: {step.text}')}\n\n{textwrap.indent(action, '    ')}\n"
 
 
 def format_wait(events: Sequence[str], now: Instant) -> str:
@@ -52,10 +60,11 @@ def format_wait(events: Sequence[str], now: Instant) -> str:
     return textwrap.indent("\n".join(lines), "    ") + "\n"
 
 
-def format_overdue_step(progress: LessonProgress) -> str:
-    """Explain that the current step has waited in vain, and offer a rewind."""
-    command = progress.format_rewind_command()
-    return f"{_wrap(OVERDUE_NOTICE)}\n\n    {command}\n"
+def format_stuck_step(progress: LessonProgress) -> str:
+    """Say that the current step's wait or command was in vain, and offer to go to that step."""
+    problem = OVERDUE_NOTICE if progress.is_waiting else "That didn't complete the step."
+    offer = "To discard what you have typed, and replay the lesson up to this step:"
+    return f"{_wrap(f'{problem} {offer}')}\n\n    sim goto {progress.done + 1}\n"
 
 
 def format_unfinished_step(progress: LessonProgress) -> str | None:

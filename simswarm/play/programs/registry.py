@@ -5,7 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from simswarm.play.program import Invocation, Program, build_not_simulated_error
+from simswarm.play.program import (
+    NOT_FOUND,
+    CommandError,
+    Invocation,
+    Program,
+    build_not_simulated_error,
+)
 from simswarm.play.programs import ssh, system, watch
 from simswarm.play.programs.docker import docker
 from simswarm.play.programs.local.curl import curl
@@ -22,6 +28,7 @@ Commands on the current node:
   watch [-n SECONDS] COMMAND…   repeat a command
   systemctl restart docker      restart the node's Docker daemon
   vi FILE, nano FILE            edit a file (in the browser)
+  simswarm run FILE             run a scenario (on the website); see `simswarm --help`
 
 Commands that control the simulation:
 {sim}
@@ -46,6 +53,14 @@ async def _clear_screen(invocation: Invocation) -> int:
     return 0
 
 
+async def _point_to_real_shell(invocation: Invocation) -> int:
+    """Refuse `simswarm`, which would reach real files. The static page has its own version."""
+    raise CommandError(
+        "simswarm: this prompt is simulated; run the command in a shell of your own machine",
+        NOT_FOUND,
+    )
+
+
 def _leave_out(name: str, alternative: str) -> Program:
     async def refuse(invocation: Invocation) -> int:
         raise build_not_simulated_error(f"{name}; use {alternative}")
@@ -64,9 +79,11 @@ PROGRAMS: Mapping[str, Program] = {
     "history": _print_history,
     "hostname": system.hostname,
     "http": _leave_out("http", "curl"),
+    "ip": _leave_out("ip", "hostname -i"),
     "nano": system.edit,
     "service": system.service,
     "sim": sim,
+    "simswarm": _point_to_real_shell,
     "sleep": system.sleep,
     "systemctl": system.systemctl,
     "timeout": _leave_out("timeout", "Ctrl-C; in a script, commands end at a time limit"),

@@ -34,6 +34,7 @@ USAGES = {
     "speed": ("FACTOR", "set the speed of the clock; 0 pauses it"),
     "step": ("", "pause the clock, and run to the next event, such as a vote"),
     "rewind": ("30s | --to 53s", "go back in time; files and variables stay"),
+    "goto": ("STEP", "discard what you have typed, and replay a lesson up to a step"),
     "status": ("", "print the time, the leader and the active faults"),
     "explain": ("task NAME", "print a task's path from the API to its container"),
     "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
@@ -74,6 +75,8 @@ async def sim(invocation: Invocation) -> int:
             await _rewind(invocation, _parse_time(moment))
         case ["rewind", span]:
             await _rewind(invocation, invocation.playground.session.now - _parse_time(span))
+        case ["goto", step] if re.fullmatch(r"[0-9]{1,9}", step):
+            invocation.front_end.go_to_step(int(step))
         case ["status"]:
             await invocation.print("\n".join(_describe_status(invocation)))
         case ["explain", "task", name]:
@@ -209,7 +212,9 @@ async def _save(invocation: Invocation, name: str) -> None:
             f"sim: expected a plain file name without '/', such as session.yaml, found '{name}'"
         )
     session = invocation.playground.session
-    recording = session.recording()
+    lesson = invocation.playground.clock_owner
+    overrides = {} if lesson is None else {"title": lesson.describe_progress()}
+    recording = session.runner.recording(overrides)
     digest = session.world.digest
     invocation.front_end.save_file(name, recording)
     await invocation.print(f"saved {name} {digest}")

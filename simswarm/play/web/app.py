@@ -36,6 +36,7 @@ _SCRIPTS = (
     "connection.js",
     "console.js",
     "files.js",
+    "address.js",
     "guide.js",
     "layers.js",
     "raft.js",
@@ -182,7 +183,7 @@ class PageApi:
         if request.position is None:
             self._workspace.leave_lesson()
         elif request.position < len(lessons):
-            await self._workspace.start_lesson(lessons[request.position])
+            await self._workspace.start_lesson(lessons[request.position], request.step)
         else:
             raise ApiError(404, f"there is no lesson at position {request.position}")
 

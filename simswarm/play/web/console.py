@@ -10,7 +10,7 @@ from os.path import commonprefix
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.completion import complete
 from simswarm.play.playground import Playground
-from simswarm.play.program import INTERRUPTED
+from simswarm.play.program import INTERRUPTED, CommandError
 from simswarm.play.prompt import Prompt, is_blank
 from simswarm.play.web.messages import (
     MAX_INPUT_LENGTH,
@@ -63,6 +63,11 @@ class LineQueue:
         if not self.is_busy:
             self._worker = asyncio.create_task(self._run_lines())
 
+    async def wait_until_idle(self) -> None:
+        """Wait until all queued lines have run."""
+        if self._worker is not None:
+            await asyncio.wait([self._worker])
+
     def interrupt(self) -> None:
         """Stop the running command, and discard all waiting input."""
         self.lines.clear()
@@ -101,11 +106,10 @@ class LineQueue:
 class Console:
     """A prompt tab of the page. It is the `FrontEnd` of its prompts."""
 
-    is_interactive = True
-
     def __init__(self, playground: Playground, name: str, outbox: Outbox) -> None:
         """Create a tab whose prompt starts on the node `name`."""
         self.name = name
+        self.is_interactive = True
         self.transcript = Transcript(outbox)
         self._playground = playground
         self._outbox = outbox
@@ -119,6 +123,16 @@ class Console:
         self.keyboard.submit(text)
         if text.strip() and not (self._history and self._history[-1] == text):
             self._history.append(text)
+
+    async def replay(self, text: str) -> None:
+        """Run lines on this tab's own node, with a script's limits: nobody would press Ctrl-C."""
+        is_elsewhere = self.keyboard.prompt.node != self.name
+        self.is_interactive = False
+        try:
+            self.submit(f"ssh {self.name}\n{text}" if is_elsewhere else text)
+            await self.keyboard.wait_until_idle()
+        finally:
+            self.is_interactive = True
 
     def interrupt(self, unsent: str) -> None:
         """Handle Ctrl-C, which also abandons the text that the user has not sent yet."""
@@ -172,3 +186,7 @@ class Console:
     def open_editor(self, path: str) -> None:
         """Make the page open a file in its Files tab."""
         self._outbox.effects.append(OpenEditor(self._outbox.take_number(), path))
+
+    def go_to_step(self, number: int) -> None:
+        """Refuse, because the page has a button that asks for confirmation."""
+        raise CommandError('sim: on this page, click "Go to this step" below a step of the lesson')

@@ -51,6 +51,8 @@ class LessonRequest(Struct, frozen=True):
     """A request to start the lesson at a position in the catalogue, or to leave the lesson."""
 
     position: Annotated[int, Meta(ge=0)] | None
+    step: int = 1
+    """The step to go to, counted from 1."""
 
 
 class SpeedRequest(Struct, frozen=True):
@@ -121,18 +123,13 @@ class StepState(Struct, frozen=True):
     layer: Layer
 
 
-class RewindOffer(Struct, frozen=True):
-    """The notice that a step has waited in vain, and the command that rewinds the session."""
-
-    text: str
-    command: str
-
-
 class LessonSummary(Struct, frozen=True):
     """A lesson in the catalogue."""
 
+    name: str
     title: str
     question: str
+    step_count: int
 
 
 class LessonState(Struct, frozen=True):
@@ -142,7 +139,8 @@ class LessonState(Struct, frozen=True):
     steps: list[StepState]
     done: int
     conclusion: str
-    offer: RewindOffer | None
+    overdue_notice: str | None
+    """The notice that the current step has waited in vain."""
 
 
 class NodeDetails(Struct, frozen=True):
@@ -191,6 +189,8 @@ class Update(Struct, frozen=True):
     consoles: list[ConsoleState]
     effects: list[Effect]
     lesson: LessonState | None
+    is_starting_lesson: bool
+    """True while a lesson's setup runs, or its steps are replayed."""
     catalogue: list[LessonSummary] | None
     """The available lessons. Only the first update has them."""
 

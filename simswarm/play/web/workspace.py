@@ -9,7 +9,15 @@ from msgspec import Raw
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.election_timers import read_election_timers
-from simswarm.play.lessons import OVERDUE_NOTICE, WAIT_SPEEDS, Lesson, LessonProgress, start_lesson
+from simswarm.play.lessons import (
+    OVERDUE_NOTICE,
+    WAIT_SPEEDS,
+    Lesson,
+    LessonProgress,
+    require_step,
+    skip_to_step,
+    start_lesson,
+)
 from simswarm.play.playground import Playground
 from simswarm.play.web.console import Console
 from simswarm.play.web.details import read_node_details, read_service_details
@@ -17,7 +25,6 @@ from simswarm.play.web.messages import (
     LessonState,
     LessonSummary,
     PollRequest,
-    RewindOffer,
     StepState,
     Update,
 )
@@ -64,12 +71,26 @@ class Workspace:
             for name in nodes
         }
 
-    async def start_lesson(self, lesson: Lesson) -> None:
-        """Restart the session for a lesson, with new prompts and a paused clock."""
+    @property
+    def is_starting_lesson(self) -> bool:
+        """True while `start_lesson` runs."""
+        return self._starting_lesson.locked()
+
+    async def start_lesson(self, lesson: Lesson, step: int = 1) -> None:
+        """Restart the session at a step of a lesson, with new prompts and a paused clock.
+
+        Raises:
+            ScenarioError: There is no such step, or the setup or an earlier step has failed.
+        """
+        require_step(lesson, step)
         async with self._starting_lesson:
             self.leave_lesson()
             self._discard_consoles()  # Their commands would interfere with the lesson's setup.
             self.progress = await start_lesson(self.playground, lesson)
+            await skip_to_step(self.playground, self.progress, step, self._replay_command)
+
+    async def _replay_command(self, node: str, command: str) -> None:
+        await self.find_console(node).replay(command)
 
     def leave_lesson(self) -> None:
         """Stop following the lesson. The session continues in real time."""
@@ -90,7 +111,10 @@ class Workspace:
         self._match_consoles_to_nodes()
         self._feed.refresh(session)
         shown = session.now if request.past is None else request.past * MILLISECOND
-        catalogue = [LessonSummary(lesson.title, lesson.question) for lesson in self.lessons]
+        catalogue = [
+            LessonSummary(lesson.name, lesson.title, lesson.question, len(lesson.steps))
+            for lesson in self.lessons
+        ]
         # A page that has just been loaded must not repeat earlier downloads.
         effects = [] if cursor is None else self._outbox.effects
         return Update(
@@ -112,6 +136,7 @@ class Workspace:
             consoles=[console.read_state(cursor) for console in self._consoles.values()],
             effects=[effect for effect in effects if effect.number > (cursor or 0)],
             lesson=self._read_lesson(),
+            is_starting_lesson=self.is_starting_lesson,
             catalogue=catalogue if cursor is None else None,
         )
 
@@ -132,7 +157,5 @@ class Workspace:
             )
             for n, step in enumerate(lesson.steps)
         ]
-        offer = None
-        if self.progress.is_overdue:
-            offer = RewindOffer(OVERDUE_NOTICE, self.progress.format_rewind_command())
-        return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion, offer)
+        notice = OVERDUE_NOTICE if self.progress.is_overdue else None
+        return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion, notice)

@@ -238,7 +238,7 @@ def test_a_step_opens_its_layer_and_the_student_may_choose_another(tab):
 
 
 @slow
-def test_a_wait_is_played_across_a_reload_and_offers_a_rewind_if_it_is_in_vain(tab):
+def test_a_wait_is_played_across_a_reload_and_a_student_can_go_back_if_it_is_in_vain(tab):
     lesson = load_lesson("failover")
     done = tab.locator(".lesson-steps .done")
     with served_page(lessons=[lesson]) as server:
@@ -253,8 +253,12 @@ def test_a_wait_is_played_across_a_reload_and_offers_a_rewind_if_it_is_in_vain(t
         for scheme in ("light", "dark"):
             tab.emulate_media(color_scheme=scheme)
             assert serious_findings(tab) == []
-        button(tab, "Rewind").click()
+        assert "?lesson=failover&step=3#" in tab.url
+        done.nth(1).get_by_role("button", name="Go to this step").click()
+        expect(tab.locator("#confirmation")).to_contain_text("discards what you have typed")
+        button(tab, "Go to step").click()
         expect(done).to_have_count(1)
+        assert "?lesson=failover&step=2#" in tab.url
         button(tab, "Crash node4").click()
         tab.click(".current .play")
         tab.reload()
@@ -262,7 +266,7 @@ def test_a_wait_is_played_across_a_reload_and_offers_a_rewind_if_it_is_in_vain(t
         expect(tab.locator(".pause")).to_contain_text("the leader marks node4 as down")
         button(tab, "Step").click()
         expect(tab.locator(".pause")).to_contain_text("task web.")
-        assert re.findall(r"\$ sim (\w+)", server.read_screen())[2:] == ["rewind", "crash"]
+        assert re.findall(r"\$ sim (\w+)", server.read_screen()) == ["crash"]
 
 
 @slow

@@ -11,8 +11,11 @@ import pytest
 from playwright.sync_api import expect
 
 import simswarm
+from simswarm.cli.app import run
 from simswarm.play.lessons import load_shipped_lessons
 from tests.browsers import open_chromium
+from tests.play.web.page import assert_accessible
+from tools.pictures import ROOT, write_examples
 from tools.site.build import build_playground, measure_download
 from tools.site.hosting import host_directory
 
@@ -166,6 +169,11 @@ def test_the_shell_runs_a_line_correctly_or_names_its_limit(tab):
         r"printf '\xff' | docker secret create key -": "binary data on stdin",
         "date +year-%Y": "year-20",
         "date +%N": "not available in the browser: date +%N",
+        "touch new.txt && echo touched-$(ls new.txt)": "touched-new.txt",
+        "echo length-$(openssl rand -base64 20 | wc -c)": "length-29",
+        "echo 'ssh node2 hostname' > b.sh; bash b.sh": "`source FILE`",
+        "echo sourced-$(source b.sh)": "sourced-node2",
+        "ip addr": "use hostname -i",
     }
     for line, output in cases.items():
         enter(tab, line)
@@ -205,6 +213,86 @@ def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):
     check_native_replay(tab)
 
 
+def run_line(tab, line):
+    """Run a line, and return its output."""
+    enter(tab, f"clear\n{line}\necho end-$((6 * 7))")
+    expect_output(tab, "end-42")
+    output = screen(tab).inner_text()
+    enter(tab, "clear")
+    expect(screen(tab)).to_be_empty()
+    return output
+
+
+def read_result(tab, line):
+    """Return the verdict and the digest of `simswarm run`."""
+    output = run_line(tab, f"{line} -q --format json | jq -r '.verdict + \" \" + .digest'")
+    return re.search(r"(?m)^(\w+) (sha256:\w+)$", output).groups()
+
+
+def test_the_prompt_refuses_what_it_lacks_and_executes_no_python(tab):
+    """This is the first use of `simswarm` in the tab, so it has yet to import typer."""
+    run_line(tab, "for name in mine typer; do echo 'print(7 * 191)' > $name.py; done")
+    cases = {
+        "simswarm run outage.yaml --strategy=mine.py:f": "browser: run --strategy",
+        "simswarm init stack.yml --out ../../../lib/x.py": "choose a path below /root",
+        "simswarm sweep outage.yaml": "there is no command 'sweep' here",
+        "simswarm run outage.yaml --set x-mutant=R02": "browser: a scenario with x-hunt",
+        "echo 'simswarm: 1\nevnts: []' > bad.yaml; simswarm check bad.yaml": "bad.yaml:2:1",
+    }
+    for line, message in cases.items():
+        output = run_line(tab, line)
+        assert message in output
+        assert "1337" not in output
+
+
+def test_the_prompt_gives_the_verdicts_and_digests_of_native_python(tab, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(ROOT / "README.md", tmp_path)
+    outage = simswarm.run("outage.yaml")
+    assert read_result(tab, "simswarm run ~/outage.yaml") == (outage.verdict, outage.digest)
+    assert "identical: " in run_line(tab, "simswarm replay last --verify")
+    write_examples(ROOT / "docs/tutorial.md", tmp_path)
+    stack = Path("stack.yml").read_text()
+    assert run(["init", "stack.yml", "--force"]) == 0
+    native = simswarm.run("scenario.yaml")
+    run_line(tab, f"cat > stack.yml <<'EOF'\n{stack}EOF\nsimswarm init stack.yml")
+    assert read_result(tab, "simswarm run scenario.yaml") == (native.verdict, native.digest)
+
+
+def test_the_prompt_suggests_only_the_commands_that_it_has(tab):
+    output = run_line(tab, "simswarm --help; simswarm run outage.yaml --set 'expect=[]'")
+    assert "PASS" in output
+    assert set(re.findall(r"simswarm (\w+)", output)) == {"has", "init", "check", "run", "replay"}
+
+
+def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):
+    enter(tab, "echo late-$((6 * 7)) > late.txt; simswarm run outage.yaml --until 20h")
+    expect(tab.locator("#busy")).to_contain_text("Running simswarm run", timeout=TIMEOUT_MS)
+    assert_accessible(tab)
+    assert "/root/.simswarm/" not in tab.evaluate("Object.values(sessionStorage).join()")
+    tab.reload()
+    expect_output(tab, "the session was replayed")
+    assert "late-42" in run_line(tab, "cat late.txt")
+
+
+def test_the_address_leads_to_a_step_and_follows_the_lesson(tab, url):
+    tab.goto(f"{url}?lesson=failover&step=10")
+    tab.locator(".lesson-steps").wait_for()
+    assert tab.locator(".lesson-steps .done").count() == 9
+    do_step(tab)
+    assert tab.url == f"{url}?lesson=failover&step=11"
+    start_lesson(tab, "Read the notes")
+    assert tab.url == f"{url}?lesson=notes&step=1"
+
+
+def test_the_page_links_its_limits_and_the_notices_of_its_binaries(tab, site):
+    links = tab.locator("#links a").evaluate_all("links => links.map((link) => link.text)")
+    assert links[:3] == ["Limits", "Documentation", "Licenses"]
+    notices = (site / "licenses.txt").read_text("utf-8")
+    for name in ("github.com/pyodide/pyodide", "Expat", "libffi", "mpdecimal", "serde", "typer"):
+        assert name in notices
+
+
 def test_the_policy_keeps_the_page_and_its_worker_from_other_origins(tab, url):
     other_origin = url.replace("127.0.0.1", "localhost")
     attempt = "url => fetch(url, {mode: 'no-cors'}).then(() => 'fetched', () => 'blocked')"
@@ -214,8 +302,8 @@ def test_the_policy_keeps_the_page_and_its_worker_from_other_origins(tab, url):
         assert context.evaluate(attempt, other_origin) == "blocked"
 
 
-def test_the_download_is_at_most_20_megabytes(site):
-    assert measure_download(site) <= 20_000_000
+def test_the_download_is_at_most_21_megabytes(site):
+    assert measure_download(site) <= 21_000_000
 
 
 def test_a_browser_without_webassembly_gets_a_message(browser, url):
@@ -226,9 +314,17 @@ def test_a_browser_without_webassembly_gets_a_message(browser, url):
 
 
 @pytest.mark.soak
-def test_an_unknown_lesson_leads_to_the_catalogue(browser, url):
+@pytest.mark.parametrize(
+    ("query", "message", "nodes"),
+    [
+        ("lesson=nothing", "There is no lesson 'nothing'. The lessons are: notes, swarm-init", 3),
+        ("lesson=notes&step=4", "There is no step '4'. The lesson notes has the steps 1 to 3.", 3),
+        ("nodes=21", "expected between 1 and 20 machines, found 21", 3),
+        ("nodes=5&step=2", "The address has no lesson", 5),
+    ],
+)
+def test_an_invalid_address_gets_a_message_and_a_prompt(browser, url, query, message, nodes):
     with browser.new_page() as page:
-        page.goto(f"{url}?lesson=nothing")
-        message = "There is no lesson 'nothing'. The lessons are: notes, swarm-init"
+        page.goto(f"{url}?{query}")
         expect(page.locator("#notice")).to_contain_text(message, timeout=TIMEOUT_MS)
-        expect(page.locator(".catalogue")).to_be_visible(timeout=TIMEOUT_MS)
+        expect(page.locator(".console")).to_have_count(nodes, timeout=TIMEOUT_MS)

@@ -5,11 +5,12 @@ therefore also a shell function, which fetches the errors and the status with a 
 """
 
 import asyncio
+import base64
 import os
 import re
 import shlex
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from pathlib import Path
 from posixpath import join, normpath
@@ -54,8 +55,8 @@ builtin() { command "$@"; }
 sudo() { local __name=$1; shift; "$__name" "$@"; }
 __return() { return $1; }
 """
-_NOT_WRAPPED = ("watch", "__plan_watch")
-"""`watch` is a function already, and as a function, its planner's output would be displayed."""
+_NOT_WRAPPED = ("ssh", "watch", "__plan_watch")
+"""These are functions already, and as a function, a planner's output would be displayed."""
 _CAPTURES_OUTPUT = re.compile(r"[|>`]|[$<]\(|\b(ssh|source|bash|sh)\b")
 _REDIRECTS_ERRORS = re.compile(r"2>|&>|\|&")
 _SIMPLE_BUILTINS = ("echo", "printf", "true", ":", "[", "break", "sudo")
@@ -70,8 +71,10 @@ _OPEN_BLOCK = re.compile(r"\b(do|then|else)\s*\Z")
 class BrowserFiles(MemoryFiles):
     """A directory of Pyodide's in-memory file system."""
 
-    def __init__(self) -> None:
+    def __init__(self, simswarm: Callable[[Path, ShellCall], Awaitable[int]]) -> None:
+        """Create the directory. The command `simswarm` receives its path, and the call."""
         self._root = tempfile.mkdtemp()
+        self._simswarm = partial(simswarm, Path(self._root))
         for directory in (HOME, "/dev", "/etc", "/proc/sys/kernel", "/tmp", "/usr/bin"):
             self._locate(directory).mkdir(parents=True)
 
@@ -102,7 +105,41 @@ class BrowserFiles(MemoryFiles):
         return [str(path).removeprefix(self._root) for path in paths if path.is_file()]
 
     def open_shell(self, commands: Mapping[str, ShellCommand]) -> Shell:
-        return BrowserShell(self._root, commands)
+        own = {"openssl": _openssl, "simswarm": self._simswarm, "ssh": _ssh, "touch": self._touch}
+        return BrowserShell(self._root, {**commands, **own})
+
+    async def _touch(self, call: ShellCall) -> int:
+        """Replace this build's `touch`, which can't set the time of a host's file."""
+        if not call.arguments or any(word.startswith("-") for word in call.arguments):
+            return await _fail(call, _LIMIT.format("touch with options, or without a file"))
+        status = 0
+        for name in call.arguments:
+            try:
+                self._locate(join(call.directory, name)).touch()
+            except OSError as error:
+                status = await _fail(call, f"touch: cannot touch '{name}': {error.strerror}")
+        return status
+
+
+async def _openssl(call: ShellCall) -> int:
+    """Print random bytes, which courses use as passwords."""
+    match call.arguments:
+        case ["rand", "-base64" | "-hex" as form, size] if re.fullmatch(r"[0-9]{1,5}", size):
+            data = os.urandom(int(size))
+            text = data.hex().encode() if form == "-hex" else base64.b64encode(data)
+            await call.write(text + b"\n")
+            return 0
+    return await _fail(call, "openssl: the browser has only `openssl rand -base64|-hex BYTES`")
+
+
+async def _ssh(call: ShellCall) -> int:
+    """Refuse the `ssh` of a child shell, which doesn't inherit the prompt's function."""
+    return await _fail(call, "ssh: in the browser, run a script that uses ssh with `source FILE`")
+
+
+async def _fail(call: ShellCall, message: str) -> int:
+    await call.write_error(f"{message}\n".encode())
+    return FAILURE
 
 
 class _Request(msgspec.Struct):

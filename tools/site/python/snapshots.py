@@ -18,6 +18,8 @@ from simswarm.serve.session import load_served_scenario
 from simswarm.swarm.base.time import Instant
 
 _KEPT_ENTRIES = 200
+_SAVED_RUNS = "/.simswarm/"
+"""The directory of the bundles of `simswarm run`, which would soon fill the tab's storage."""
 _RECORDING_PATH = Path("/tmp/session.yaml")
 _RELOADED = "The page was reloaded, and the session was replayed up to here."
 _DIFFERENT = "warning: the replay differs from your session; the site may have been updated"
@@ -40,11 +42,12 @@ def take_snapshot(workspace: Workspace) -> str:
     """Return the JSON from which `restore_snapshot` continues."""
     playground = workspace.playground
     progress = workspace.progress
+    paths = (path for path in playground.files.list_files() if _SAVED_RUNS not in path)
     snapshot = Snapshot(
         recording=playground.session.recording(),
         speed=playground.session.speed,
         earliest_rewind=playground.earliest_rewind,
-        files={path: playground.files.read(path) for path in playground.files.list_files()},
+        files={path: playground.files.read(path) for path in paths},
         payloads=list(playground.engines.state.payloads.items()),
         secrets=playground.session.mask.secrets,
         transcripts={

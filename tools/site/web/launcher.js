@@ -1,16 +1,21 @@
 // Starts the static page, whose requests go to Python in a Web Worker (worker.js).
-// The build appends this script to those of `simswarm play`, and defines DOWNLOAD_SIZES.
+// The build appends this script to those of `simswarm play`, and defines DOWNLOAD_SIZES
+// and LINKS.
 
 const KEEP_INTERVAL_MS = 1000;
-const SESSION_KEY = `simswarm:${location.pathname}${location.search}`;
+const NODES = new URLSearchParams(location.search).get("nodes") ?? "";
+const SESSION_KEY = `simswarm:${location.pathname}:${NODES}`;
 const UNSUPPORTED =
   "This browser can't run the playground, which needs WebAssembly and Web Workers. " +
   "Use a current version of Chrome, Edge or Firefox, or install simswarm and run simswarm play.";
 
 /** Calls the functions of worker.js. */
 class WorkerClient {
-  /** `onProgress({ text, share })` follows the start; `share` is null if it is unknown. */
-  constructor(onProgress) {
+  /**
+   * `onProgress({ text, share })` follows the start; `share` is null if it is unknown.
+   * `onBusy({ command, snapshot })` is called before and after a command that blocks the worker.
+   */
+  constructor(onProgress, onBusy) {
     this.calls = new Map();
     this.callCount = 0;
     // Only a worker from a blob inherits the page's Content-Security-Policy.
@@ -24,6 +29,7 @@ class WorkerClient {
       this.worker.onmessage = ({ data }) => {
         if (data.type === "listening") resolve();
         else if (data.type === "progress") onProgress(data);
+        else if (data.type === "busy") onBusy(data);
         else this.settle(data);
       };
     });
@@ -44,18 +50,6 @@ class WorkerClient {
   }
 }
 
-/** Add a banner below the toolbar, and return it. */
-function addBanner(id, ...content) {
-  const banner = html("p", { class: "banner", id }, ...content);
-  byId("connection").before(banner);
-  return banner;
-}
-
-function addNotice(text) {
-  const close = html("button", { class: "button", onclick: () => banner.remove() }, "Close");
-  const banner = addBanner("notice", `${text} `, close);
-}
-
 /** Return the session that this tab had before a reload, or "". */
 function readKeptSession() {
   try {
@@ -65,19 +59,48 @@ function readKeptSession() {
   }
 }
 
+function keepSnapshot(snapshot) {
+  if (snapshot) sessionStorage.setItem(SESSION_KEY, snapshot);
+}
+
+function warnOfLoss({ message }) {
+  showNotice(
+    `From now on, a reload loses your changes, so use Save session. The reason: ${message}`,
+  );
+}
+
 /** Store the session whenever it has changed, because a reload ends the worker without warning. */
 async function keepSession(client) {
-  try {
-    for (;;) {
-      const snapshot = await client.call("takeSnapshot");
-      if (snapshot) sessionStorage.setItem(SESSION_KEY, snapshot);
-      await new Promise((resolve) => setTimeout(resolve, KEEP_INTERVAL_MS));
-    }
-  } catch (error) {
-    addNotice(
-      `From now on, a reload loses your changes, so use Save session. The reason: ${error.message}`,
-    );
+  for (;;) {
+    keepSnapshot(await client.call("takeSnapshot"));
+    await new Promise((resolve) => setTimeout(resolve, KEEP_INTERVAL_MS));
   }
+}
+
+/** Show that a command blocks the worker, or that it has ended if `command` is "". */
+function showBusy(page, { command, snapshot }) {
+  try {
+    keepSnapshot(snapshot);
+  } catch (error) {
+    warnOfLoss(error);
+  }
+  page.workbench.files.element.inert = command !== ""; // An edit couldn't be saved.
+  byId("busy")?.remove();
+  if (!command) return page.connection.hurry();
+  const text = ` Running ${command}. To stop it, reload the page: your files are kept.`;
+  const bar = html("progress", { "aria-label": "running" });
+  byId("connection").before(html("p", { class: "banner", id: "busy" }, bar, text));
+}
+
+/** Add the line that leads to the rest of the site. */
+function addLinks() {
+  const links = Object.entries(LINKS).map(([text, href]) => [
+    " · ",
+    html("a", { href, target: "_blank" }, text),
+  ]);
+  const text = "Everything is simulated, and images aren't executed. Try ";
+  const example = html("code", {}, "simswarm run outage.yaml");
+  byId("playground").after(html("footer", { id: "links", class: "muted" }, text, example, links));
 }
 
 /** Return the reason why this page can't run, or null. */
@@ -112,14 +135,14 @@ async function launch() {
   Object.assign(loading.style, { justifyContent: "center", marginTop: "30vh" });
   byId("playground").before(loading);
   try {
-    client = new WorkerClient(({ text, share }) => {
+    const showProgress = ({ text, share }) => {
       setText(stage, text);
       if (share === null) bar.removeAttribute("value");
       else bar.value = share;
-    });
-    const lesson = new URLSearchParams(location.search).get("lesson") ?? "";
-    const notice = await client.call("start", DOWNLOAD_SIZES, lesson, readKeptSession());
-    if (notice) addNotice(notice);
+    };
+    client = new WorkerClient(showProgress, (state) => showBusy(page, state));
+    const notice = await client.call("start", DOWNLOAD_SIZES, NODES, readKeptSession());
+    if (notice) showNotice(notice);
   } catch (error) {
     return page.showBanner(
       "connection",
@@ -128,8 +151,9 @@ async function launch() {
   } finally {
     loading.remove();
   }
+  addLinks();
   page.connection.pollForever();
-  keepSession(client);
+  keepSession(client).catch(warnOfLoss);
 }
 
 launch();

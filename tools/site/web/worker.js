@@ -6,6 +6,7 @@ import { createLibraries } from "./libraries.js";
 
 const locate = (path) => new URL(path, import.meta.url).href;
 const report = (text, share = null) => postMessage({ type: "progress", text, share });
+const reportBusy = (command, snapshot) => postMessage({ type: "busy", command, snapshot });
 let playground; // Python's `StaticPlayground`
 
 /** Download a file, and pass the size of each chunk to `onChunk`. */
@@ -38,7 +39,7 @@ async function downloadWithProgress(sizes) {
 
 const FUNCTIONS = {
   /** Start the playground, and return a notice for the student, or "". */
-  async start(sizes, lesson, snapshot) {
+  async start(sizes, nodes, snapshot) {
     const files = await downloadWithProgress(sizes);
     report("Starting Python");
     // Pyodide requests its own two files again, and gets them from the browser's cache.
@@ -58,10 +59,10 @@ const FUNCTIONS = {
     pyodide.runPython("import gc; gc.disable()"); // Importing makes many objects, and no garbage.
     playground = pyodide
       .pyimport("static_playground")
-      .StaticPlayground(new TextDecoder().decode(course));
+      .StaticPlayground(new TextDecoder().decode(course), reportBusy);
     pyodide.runPython("gc.freeze(); gc.enable()");
     report(snapshot ? "Replaying your session" : "Starting the machines");
-    return playground.start(lesson, snapshot);
+    return playground.start(nodes, snapshot);
   },
   answer: (path, body) => playground.answer(path, body),
   takeSnapshot: () => playground.take_snapshot(),

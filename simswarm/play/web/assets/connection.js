@@ -106,6 +106,14 @@ function askToConfirm(title, text, action) {
   );
 }
 
+/** Show a banner that the user can close, in place of the previous one. */
+function showNotice(text) {
+  byId("notice")?.remove();
+  const close = html("button", { class: "button", onclick: () => banner.remove() }, "Close");
+  const banner = html("p", { class: "banner", id: "notice" }, `${text} `, close);
+  byId("connection").before(banner);
+}
+
 function download(name, text) {
   const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
   html("a", { href, download: name }).click();

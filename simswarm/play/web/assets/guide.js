@@ -63,7 +63,6 @@ class Guide {
       openLayer,
       setSpeed,
       catalogue: [],
-      failure: null,
     });
     this.heading = html("div", "guide-heading");
     this.body = html("div", {
@@ -79,18 +78,25 @@ class Guide {
   /** Show a `LessonState`, or the suggestion and the catalogue if `lesson` is null. */
   update(lesson, suggestion, isClockRunning) {
     this.isPlaying = isClockRunning && Boolean(lesson?.steps[lesson.done]?.wait_until);
-    const content = JSON.stringify([lesson ?? suggestion, this.failure, this.isPlaying]);
+    const content = JSON.stringify([lesson ?? suggestion, this.isPlaying]);
     if (content === this.drawn) return;
     this.drawn = content;
+    writeAddress(lesson, this.catalogue);
     if (lesson) this.drawLesson(lesson);
     else this.drawCatalogue(suggestion);
+  }
+
+  drawStart() {
+    if (this.drawn === null) return;
+    this.drawn = null;
+    setChildren(this.heading, html("h2", {}, "Preparing the lesson"));
+    setChildren(this.body, html("progress", { "aria-label": "preparing the lesson" }));
   }
 
   drawCatalogue({ text, node, command }) {
     updateChildren(this.heading, html("h2", {}, "Getting started"));
     updateChildren(
       this.body,
-      this.failure && html("p", { class: "alarm", role: "alert" }, this.failure),
       html("div", "suggestion", prose(text), command && this.commandButton(node, command)),
       this.catalogue.length > 0 && html("h2", {}, "Lessons"),
       html(
@@ -113,7 +119,7 @@ class Guide {
     this.body.scrollTop = 0;
   }
 
-  drawLesson({ position, steps, done, conclusion, offer }) {
+  drawLesson({ position, steps, done, conclusion, overdue_notice: notice }) {
     const { title, question } = this.catalogue[position];
     const next = this.catalogue[position + 1];
     updateChildren(
@@ -129,7 +135,7 @@ class Guide {
       html(
         "ol",
         "lesson-steps",
-        steps.map((step, n) => this.step(step, n, done, offer)),
+        steps.map((step, n) => this.step(step, n, { position, done, notice })),
       ),
       done === steps.length &&
         html(
@@ -148,7 +154,7 @@ class Guide {
     this.scrollToProgress();
   }
 
-  step(step, number, done, offer) {
+  step(step, number, { position, done, notice }) {
     const { text, node, command, explanation, layer } = step;
     const state = number < done ? "done" : number === done ? "current" : "later";
     const mark =
@@ -164,9 +170,9 @@ class Guide {
         {},
         prose(text),
         state !== "later" && command && this.commandButton(node, command, layer),
-        state === "current" &&
-          !command && [this.playButton(step), offer && this.rewindOffer(offer)],
+        state === "current" && !command && this.playButton(step),
         explanation && prose(explanation, "explanation"),
+        state !== "later" && this.offer(position, number + 1, state === "current", notice),
       ),
     );
   }
@@ -184,16 +190,16 @@ class Guide {
     );
   }
 
-  rewindOffer({ text, command }) {
+  /** Return the offer to go to a step, with the notice that the current step has waited in vain. */
+  offer(position, step, isCurrent, notice) {
+    const isOverdue = isCurrent && notice !== null;
+    const onclick = () => this.goTo(position, step);
     return html(
       "div",
       "offer",
-      html("p", { class: "alarm", role: "alert" }, text),
-      html(
-        "button",
-        { class: "button", title: command, onclick: () => this.workbench.run(command) },
-        "Rewind",
-      ),
+      isOverdue && html("p", { class: "alarm", role: "alert" }, notice),
+      isCurrent && !isOverdue && html("span", "muted", "Stuck? "),
+      html("button", { class: isOverdue ? "button" : "link", onclick }, "Go to this step"),
     );
   }
 
@@ -237,12 +243,19 @@ class Guide {
       await this.choose(position);
   }
 
-  async choose(position) {
-    this.failure = null;
+  async goTo(position, step) {
+    const warning =
+      "This discards what you have typed in the lesson, restores the lesson's files, and replays its " +
+      "own steps up to this one. To keep the session, cancel and save it first.";
+    if (await askToConfirm(`Go to step ${step}`, warning, "Go to step"))
+      await this.choose(position, step);
+  }
+
+  async choose(position, step = 1) {
     try {
-      await this.connection.act("lesson", { position });
+      await this.connection.act("lesson", { position, step });
     } catch (error) {
-      this.failure = `Can't start the lesson: ${error.message}`;
+      showNotice(`Can't ${step > 1 ? `go to step ${step}` : "start the lesson"}: ${error.message}`);
     }
   }
 }

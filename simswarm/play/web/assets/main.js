@@ -93,7 +93,10 @@ class PlaygroundPage {
       else this.workbench.edit(effect.path);
     }
     this.cluster.update(update);
-    this.drawGuide();
+    const place = previous ? null : readAddress(update.lesson, this.guide.catalogue);
+    if (place) this.guide.choose(place.position, place.step);
+    if (place || update.is_starting_lesson) this.guide.drawStart();
+    else this.drawGuide();
     this.drawToolbar();
     this.showBanner(
       "violations",
