@@ -175,7 +175,10 @@ def test_going_to_a_step_needs_a_lesson() -> None:
     assert "there is no lesson" in asyncio.run(type_in_terminal(None, "sim goto 1"))[0]
 
 
-def test_a_saved_session_names_its_lesson_and_its_progress(tmp_path, monkeypatch) -> None:
+@pytest.mark.parametrize(
+    ("line", "remark"), [("echo a", ""), ("sim goto 2", ", 1 of them by going to a step")]
+)
+def test_a_saved_session_names_its_lesson_and_its_progress(line, remark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    asyncio.run(type_in_terminal(WITH_A_WRONG_COMMAND, "echo a", "sim save mine.yaml"))
-    assert simswarm.run("mine.yaml").scenario.title == "Lesson echoes: 1 of 3 steps done"
+    asyncio.run(type_in_terminal(WITH_A_WRONG_COMMAND, line, "sim save mine.yaml"))
+    assert simswarm.run("mine.yaml").scenario.title == f"Lesson echoes: 1 of 3 steps done{remark}"

@@ -161,7 +161,10 @@ def test_the_terminal_text_shows_each_step_once_and_escapes_control_characters()
     async def act(student: Student) -> None:
         progress = student.progress
         assert format_progress(progress) == (
-            "Lesson: Title\\u001b[2J\n\nWhy?\n\nStep 1 of 2, on node1: Text 1.\n\n    echo 1\n"
+            "Lesson: Title\\u001b[2J\n\nWhy?\n\n"
+            "If you get stuck, `sim goto N` goes to step N. It discards what you have typed,\n"
+            "and replays the lesson's own steps.\n\n"
+            "Step 1 of 2, on node1: Text 1.\n\n    echo 1\n"
         )
         assert format_progress(progress, since=0) == ""
         await student.type("node1", "echo 1")

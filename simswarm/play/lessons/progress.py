@@ -41,6 +41,7 @@ class Bookmark(NamedTuple):
 
     done_times: list[Instant]
     matched: FinishedCommand | None
+    skipped: int
 
 
 class LessonProgress:
@@ -53,6 +54,8 @@ class LessonProgress:
         self._generation = playground.generation
         self._done_times: list[Instant] = []
         """For each done step, the session time that a rewind must not reach to keep the step."""
+        self.skipped = 0
+        """The number of steps that were replayed instead of taken by the student."""
         self._last_read = self._get_last_command_number()
         """The number of the last command that was compared with a step."""
         self._matched: FinishedCommand | None = None
@@ -68,12 +71,13 @@ class LessonProgress:
     @property
     def bookmark(self) -> Bookmark:
         """The place from which `resume` continues."""
-        return Bookmark(list(self._done_times), self._matched)
+        return Bookmark(list(self._done_times), self._matched, self.skipped)
 
     def resume(self, bookmark: Bookmark) -> None:
         """Continue from a bookmark, in a replay of the session in which it was taken."""
         self._done_times = list(bookmark.done_times)
         self._matched = bookmark.matched
+        self.skipped = bookmark.skipped
         self._begin_step()
 
     def _begin_step(self) -> None:
@@ -98,7 +102,8 @@ class LessonProgress:
 
     def describe_progress(self) -> str:
         """Name the lesson, and count its done steps."""
-        return f"Lesson {self.lesson.name}: {self.done} of {len(self.lesson.steps)} steps done"
+        text = f"Lesson {self.lesson.name}: {self.done} of {len(self.lesson.steps)} steps done"
+        return f"{text}, {self.skipped} of them by going to a step" if self.skipped else text
 
     @property
     def has_matching_command(self) -> bool:
@@ -156,6 +161,7 @@ class LessonProgress:
         resumed = self._playground.replaced_at
         while self._done_times and self._done_times[-1] >= resumed:
             self._done_times.pop()
+        self.skipped = min(self.skipped, self.done)
         self._generation = self._playground.generation
         self._last_read = self._last_ignored = self._get_last_command_number()
         self._matched = None

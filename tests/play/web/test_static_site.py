@@ -13,6 +13,7 @@ from playwright.sync_api import expect
 import simswarm
 from simswarm.cli.app import run
 from simswarm.play.lessons import load_shipped_lessons
+from simswarm.play.shell import HOME
 from tests.browsers import open_chromium
 from tests.play.web.page import assert_accessible
 from tools.pictures import ROOT, write_examples
@@ -269,7 +270,7 @@ def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):
     enter(tab, "echo late-$((6 * 7)) > late.txt; simswarm run outage.yaml --until 20h")
     expect(tab.locator("#busy")).to_contain_text("Running simswarm run", timeout=TIMEOUT_MS)
     assert_accessible(tab)
-    assert "/root/.simswarm/" not in tab.evaluate("Object.values(sessionStorage).join()")
+    assert f"{HOME}/.simswarm/" not in tab.evaluate("Object.values(sessionStorage).join()")
     tab.reload()
     expect_output(tab, "the session was replayed")
     assert "late-42" in run_line(tab, "cat late.txt")
