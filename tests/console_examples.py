@@ -15,7 +15,9 @@ from unittest.mock import patch
 from simswarm.cli.app import run
 
 CONSOLE_BLOCK = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
-FAILURE = re.compile(r"FAIL|^\d+ failed| error\[[a-z]| no in \d+:", re.MULTILINE)
+FAILURE = re.compile(
+    r"FAIL|^\d+ failed| error\[[a-z]| no in \d+:|lesson is incomplete", re.MULTILINE
+)
 """Output that implies exit code 1."""
 
 
