@@ -41,6 +41,8 @@ class RunOptions:
     """True lets the nodes share equal objects once the swarm is large, to save memory. Hunts, tests
     and checks of determinism do without.
     """
+    ends_at_rest: bool = True
+    """False if the caller ends the run, so that `advance` needn't follow the work under way."""
 
 
 DEFAULT_OPTIONS = RunOptions()

@@ -5,6 +5,9 @@ from statistics import median
 import pytest
 
 import simswarm
+from simswarm.runner.options import RunOptions
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.swarm.base.time import SECOND
 
 RELEASE = {"id": "it", "at": "10s", "update": {"service": "web", "image": "web:2"}}
 CRASH = {"id": "it", "at": "10s", "crash": "w1"}
@@ -210,3 +213,18 @@ def test_a_leader_that_has_just_booted_gets_the_whole_heartbeat_timeout():
     reboot = {"at": "11s", "crash": "m1", "for": "10s"}
     cluster = {"dispatcher_heartbeat": "20s", "node": {"boot": "30s"}}
     assert run(CRASH, reboot, cluster=cluster).verdict == "pass"
+
+
+def test_a_crash_loop_ends_at_the_same_time_if_a_caller_steps_into_it(monkeypatch):
+    monkeypatch.setattr("simswarm.runner.run_length.LOOP_LIMIT", 60 * SECOND)
+    whole = run(
+        RELEASE,
+        expect=(),
+        deploy={"update_config": {"failure_action": "continue"}},
+        new={"exit": {"after": "1s", "code": 1}},
+    )
+    runner = ScenarioRunner(whole.scenario, RunOptions())
+    runner.form()
+    runner.advance(int(get_end(whole) - 10) * SECOND + 1)
+    runner.play()
+    assert runner.finish().digest == whole.digest

@@ -154,7 +154,12 @@ def observe(job: Job) -> Observation:
     for attempt in range(_ATTEMPTS):
         runner = ScenarioRunner(
             scenario,
-            RunOptions(seed=scenario.seed + attempt, digest=False, checks_invariants=False),
+            RunOptions(
+                seed=scenario.seed + attempt,
+                digest=False,
+                checks_invariants=False,
+                ends_at_rest=False,
+            ),
         )
         observer = _Observer(job, runner)
         observer.run()
