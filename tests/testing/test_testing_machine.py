@@ -94,7 +94,7 @@ def test_an_orchestrator_that_replaces_nothing_is_found_and_shrunk(monkeypatch):
     assert simswarm.run(text).verdict == "pass"
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
     monkeypatch.setattr(quorum, "vote_result", lambda *_: quorum.VoteResult.WON)
     error, text = failure(Small)

@@ -79,7 +79,7 @@ def test_faults_at_chosen_moments_keep_to_the_profile():
     assert kinds("no-faults") == set()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_search_reaches_every_state_without_an_alarm():
     """It fails if a change of the generators loses a state, or makes it rare."""
     hunted = build_target()
