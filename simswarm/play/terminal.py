@@ -63,6 +63,8 @@ class Terminal:
         """The number of steps that were done when the lesson's text was last printed."""
         self._requested_step: int | None = None
         """The step that the running command line has asked to go to."""
+        self._is_replaying = False
+        """True while the commands come from a lesson's file instead of from the user."""
         self._violations: set[str] = set()
         self._has_unknown_command = False
         self._has_unfinished_lesson = False
@@ -84,6 +86,8 @@ class Terminal:
 
     def save_file(self, name: str, text: str) -> None:
         """Create a file in the real current directory, unless it exists."""
+        if self._is_replaying:
+            raise CommandError("sim: a replayed step can't save the session")
         if os.path.lexists(name):
             raise CommandError(f"sim: {name} already exists; choose another name")
         try:
@@ -129,12 +133,14 @@ class Terminal:
         self.prompt = Prompt(self._playground, self)
         was_interactive = self.is_interactive
         self.is_interactive = False  # Nobody presses Ctrl-C for a replayed command.
+        self._is_replaying = True
         try:
             await skip_to_step(self._playground, progress, step, self._replay_command)
         except ScenarioError as error:
             self.notify(f"sim: {error}")
         finally:
             self.is_interactive = was_interactive
+            self._is_replaying = False
         self._requested_step = None
         if self._shown_steps is not None:
             self.notify(format_current_step(progress))
@@ -144,7 +150,7 @@ class Terminal:
     async def _replay_command(self, node: str, text: str) -> None:
         login = [] if self.prompt.node == node else [f"ssh {node}"]
         for command in _split_commands([*login, *text.splitlines()], self.prompt):
-            self.echo(command)
+            self.echo(printable(command))
             await self._execute(command)
 
     def echo(self, command: str) -> None:

@@ -182,3 +182,11 @@ def test_a_saved_session_names_its_lesson_and_its_progress(line, remark, tmp_pat
     monkeypatch.chdir(tmp_path)
     asyncio.run(type_in_terminal(WITH_A_WRONG_COMMAND, line, "sim save mine.yaml"))
     assert simswarm.run("mine.yaml").scenario.title == f"Lesson echoes: 1 of 3 steps done{remark}"
+
+
+def test_a_replayed_step_creates_no_real_file_and_is_echoed_safely(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    lesson = build_lesson(("node1", "sim save a.yaml # \x1b[2J", "."), ("node1", "echo b", "b"))
+    output, _ = asyncio.run(type_in_terminal(lesson, "sim goto 2", "sim save mine.yaml"))
+    assert [path.name for path in tmp_path.iterdir()] == ["mine.yaml"]
+    assert "\x1b" not in output
