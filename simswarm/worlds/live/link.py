@@ -93,6 +93,13 @@ class Link:
         self._changed = asyncio.Event()
         self._due = 0.0
         self._worker: asyncio.Task[None] | None = None
+        self.is_superseded = False
+        """True if a newer link has the same peer and channel. Only that one reports a break."""
+
+    @property
+    def is_idle(self) -> bool:
+        """True if no frame is waiting or being sent."""
+        return self._worker is None
 
     def push(self, frame: bytes) -> None:
         """Queue a frame."""
@@ -137,7 +144,8 @@ class Link:
         self._queue.clear()
         self._due = 0.0
         self._carrier.close()
-        self._owner.on_stream_lost(self.target, self.channel)
+        if not self.is_superseded:
+            self._owner.on_stream_lost(self.target, self.channel)
         self._changed.set()
 
     async def _send_queued_frames(self) -> None:

@@ -7,7 +7,8 @@ There is one connection per peer, channel and direction, opened on demand, so th
 never delays a heartbeat. Both ends first send a hello with their name and certificates. A joining
 node ("joiner") has no certificate yet, so peers could not verify a connection to it. It receives
 responses on the connection that it opened, under an address that exists only for this connection
-("w1?4f9a02c1").
+("w1?4f9a02c1"). Each frame of `GOSSIP_STREAM` has a connection of its own, as in a simulation
+(`sim/network/gossip_connections.py`).
 
 Faults are applied to outgoing frames (`faults.py`), except in a host container, where the kernel
 applies them. There, gossip is sent as in Docker: over UDP, signed with a shared key, and on a
@@ -17,7 +18,7 @@ timeout.
 Invariants:
     I1. Both ends of a stream have certificates from the same root CA. The exception is a joiner's
         connection, on which this node sends only CA responses.
-    I2. A peer's new connection for a channel replaces the old one: frames of a broken stream never
+    I2. A peer's new connection for a stream replaces the old one: frames of a broken stream never
         arrive after those of the next.
     I3. This module checks only the framing of received data; an invalid frame closes its connection
         and has no other effect.
@@ -144,6 +145,8 @@ class Transport:
         """Connections of joiners, by the addresses that were created for them."""
         self._faults: dict[Address, LinkFault] = {}
         self._links: dict[tuple[Address, Channel], Link] = {}
+        self._superseded_links: list[Link] = []
+        """The links of gossip exchanges that were still under way when the next one began."""
         self._incoming: dict[tuple[str, Channel], tuple[Address, TLSServerConnection]] = {}
         """Incoming connections and their peers' self-reported names, by node ID and channel."""
         self._datagrams: asyncio.DatagramTransport | None = None
@@ -206,7 +209,7 @@ class Transport:
     def apply_faults(self, table: LinkTable) -> None:
         """Replace all faults on this node's outgoing links."""
         self._faults = dict(table)
-        for link in self._links.values():
+        for link in (*self._links.values(), *self._superseded_links):
             link.wake()
 
     # ── sending ──────────────────────────────────────────────────────────────────────────────
@@ -229,6 +232,11 @@ class Transport:
                 self._write_datagram(signed, self.endpoints[target])
             return
         link = self._links.get((target, channel))
+        if channel is Channel.GOSSIP_STREAM and link is not None and not link.is_idle:
+            link.is_superseded = True
+            unfinished = [older for older in self._superseded_links if not older.is_idle]
+            self._superseded_links = [*unfinished, link]
+            link = None
         if link is None:
             link = Link(target, channel, self, self._create_carrier(target, channel))
             self._links[target, channel] = link
@@ -242,6 +250,8 @@ class Transport:
             return _LoopbackCarrier(self, channel, self._receiver)
         if target in self._joiners:
             return _JoinerCarrier(self._joiners[target])
+        if channel is Channel.GOSSIP_STREAM:
+            return _ExchangeCarrier(self, target)
         carrier = self._carriers[target, channel] = _PeerCarrier(self, target, channel)
         return carrier
 
@@ -284,7 +294,7 @@ class Transport:
     async def connect(
         self, target: Address, channel: Channel
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Open a new connection to a peer.
+        """Open a new connection to a peer. The caller must set a timeout.
 
         Raises:
             OSError: the peer's address is unknown, or it doesn't listen there.
@@ -298,10 +308,9 @@ class Transport:
             port += JOINERS_PORT
         elif channel is Channel.GOSSIP_STREAM and self._gossip_port:
             port = self._gossip_port
-        async with asyncio.timeout(CONNECT_SECONDS):  # TimeoutError is an OSError
-            reader, writer = await self._connect(host, port)
-            age = time.monotonic_ns() - self._started_at
-            writer.write(encode_frame(hello(self.name, channel, chain, age)))
+        reader, writer = await self._connect(host, port)
+        age = time.monotonic_ns() - self._started_at
+        writer.write(encode_frame(hello(self.name, channel, chain, age)))
         if self._gossip_port:
             limit = STREAM_TIMEOUT[channel] // MILLISECOND
             connection = writer.get_extra_info("socket")
@@ -333,10 +342,8 @@ class Transport:
             await asyncio.sleep(RETRY_SECONDS)
         raise AssertionError("unreachable: the last connection attempt must return or raise")
 
-    def deliver_response(
-        self, source: Address, channel: Channel, frame: bytes, chain: bytes
-    ) -> None:
-        """Deliver a manager's response to this joining node."""
+    def deliver_frame(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
+        """Pass a received frame to the node, unless the transport is closed."""
         if not self._closed:
             self._receiver.on_frame_received(source, channel, frame, chain)
 
@@ -359,13 +366,18 @@ class Transport:
             greeting = decode_hello(await read_frame(connection.reader, MAX_UNAUTHENTICATED_BYTES))
             if not has_leaf_certificate(greeting.chain, connection.certificate):
                 return  # The chain does not match the certificate of the TLS handshake.
-            pending.leave()
             name = greeting.name
             channel = greeting.channel
             if self._gossip_port:
                 self._close_stale_peer_connections(name, time.monotonic_ns() - greeting.age)
             node_id, unit = connection.subject
             limit = MAX_FRAME_BYTES if unit == ROLE_UNITS[MANAGER] else MAX_WORKER_BYTES
+            if channel is Channel.GOSSIP_STREAM:
+                # The connection stays pending, so admission limits the number and age of these.
+                frame = await read_frame(connection.reader, limit)
+                self.deliver_frame(name, channel, frame, greeting.chain)
+                return
+            pending.leave()
             key = (node_id, channel)
             before = self._incoming.get(key)
             self._incoming[key] = name, connection
@@ -373,8 +385,8 @@ class Transport:
                 before[1].abort()
             while self._is_current_connection(key, connection):
                 frame = await read_frame(connection.reader, limit)
-                if self._is_current_connection(key, connection) and not self._closed:
-                    self._receiver.on_frame_received(name, channel, frame, greeting.chain)
+                if self._is_current_connection(key, connection):
+                    self.deliver_frame(name, channel, frame, greeting.chain)
                 # Let other connections proceed, however much this peer has sent.
                 await asyncio.sleep(0)
         except (RemoteProtocolError, asyncio.IncompleteReadError, OSError):
@@ -423,8 +435,7 @@ class Transport:
                 frame = await read_frame(connection.reader, MAX_UNAUTHENTICATED_BYTES)
                 if peek_tag(frame) not in _FROM_JOINERS:
                     return
-                if not self._closed:
-                    self._receiver.on_frame_received(address, greeting.channel, frame, b"")
+                self.deliver_frame(address, greeting.channel, frame, b"")
                 if not pending.is_expected:
                     await asyncio.sleep(UNTRUSTED_DELAY_SECONDS)
         except (RemoteProtocolError, asyncio.IncompleteReadError, OSError):
@@ -452,7 +463,7 @@ class Transport:
     async def close(self) -> None:
         """Close all connections; nothing is reported afterwards."""
         self._closed = True
-        for link in self._links.values():
+        for link in (*self._links.values(), *self._superseded_links):
             link.drop()
         if self._datagrams is not None:
             self._datagrams.close()
@@ -482,7 +493,8 @@ class _PeerCarrier:
     async def send_frame(self, frame: bytes) -> None:
         """Write a frame; wait if the peer doesn't read."""
         if self._writer is None:
-            reader, writer = await self._transport.connect(self._target, self._channel)
+            async with asyncio.timeout(CONNECT_SECONDS):  # TimeoutError is an OSError
+                reader, writer = await self._transport.connect(self._target, self._channel)
             self._writer = writer
             self._opened_at = time.monotonic_ns()
             spawn(self._watch_connection(reader, writer))
@@ -503,7 +515,7 @@ class _PeerCarrier:
             )
             while True:
                 frame = await read_frame(reader, MAX_JOIN_RESPONSE_BYTES)
-                self._transport.deliver_response(self._target, self._channel, frame, chain)
+                self._transport.deliver_frame(self._target, self._channel, frame, chain)
         if self._writer is writer:
             self._transport.on_peer_closed(self._target, self._channel)
 
@@ -517,6 +529,31 @@ class _PeerCarrier:
         if self._writer is not None:
             self._writer.transport.abort()
             self._writer = None
+
+
+class _ExchangeCarrier:
+    """Sends each frame of gossip's exchanges to another node over a new TCP connection."""
+
+    def __init__(self, transport: Transport, target: Address) -> None:
+        self._transport = transport
+        self._target = target
+
+    async def send_frame(self, frame: bytes) -> None:
+        """Connect, write a frame, and wait until the peer has read it and closed the connection."""
+        async with asyncio.timeout(STREAM_TIMEOUT[Channel.GOSSIP_STREAM] / SECOND):
+            reader, writer = await self._transport.connect(self._target, Channel.GOSSIP_STREAM)
+            try:
+                writer.write(encode_frame(frame))
+                with contextlib.suppress(ConnectionResetError):  # Peers close with a reset.
+                    await reader.read(1)
+            finally:
+                writer.transport.abort()
+
+    def finish(self) -> None:
+        """Do nothing: no connection outlasts its frame."""
+
+    def close(self) -> None:
+        """Do nothing: no connection outlasts its frame."""
 
 
 class _JoinerCarrier:

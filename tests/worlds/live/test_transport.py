@@ -59,19 +59,21 @@ def test_on_hosts_gossip_has_its_own_routes_and_a_new_process_gets_new_streams(r
         assert await b.until(1) == [gossip]
         assert b.chains == [own["a"].chain]
 
+        a.send("b", b"opens a stream", BULK)
+        await b.until(1, BULK)
         a.transport.endpoints["b"] = ("127.0.0.3", 1)  # Only gossip's port is left.
         a.send("b", b"state", Channel.GOSSIP_STREAM)
         await b.until(1, Channel.GOSSIP_STREAM)
         b.send("a", b"same process")
         await a.until(1)
-        assert ("lost", "b", Channel.GOSSIP_STREAM) not in a.log
+        assert ("lost", "b", BULK) not in a.log
 
         booted = Peer("b", port)
         booted.be(own["b"])
         booted.transport.update_endpoints(endpoints)
         booted.send("a", b"new process")
         await a.until(2)
-        assert ("lost", "b", Channel.GOSSIP_STREAM) in a.log
+        assert ("lost", "b", BULK) in a.log
         for peer in (a, b, booted):
             await peer.transport.close()
 
@@ -205,6 +207,35 @@ def test_a_cut_link_drops_calls_one_by_one(run: Any, monkeypatch: pytest.MonkeyP
             assert await b.until(1) == [b"2"]
             assert a.drops == [("b", b"1", "too late")]
             assert ("lost", "b", Channel.CALLS) not in a.log
+
+    run(script())
+
+
+def test_a_gossip_exchange_overtakes_one_that_began_during_a_cut(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(loss=1_000_000)),))
+            a.send("b", b"during", Channel.GOSSIP_STREAM)
+            await asyncio.sleep(0.01)
+            a.transport.apply_faults(())
+            a.send("b", b"after", Channel.GOSSIP_STREAM)
+            assert await b.until(2, Channel.GOSSIP_STREAM) == [b"after", b"during"]
+
+    run(script())
+
+
+def test_simultaneous_gossip_exchanges_all_arrive_without_a_lost_stream(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            sent = [bytes([number]) * 100_000 for number in range(20)]
+            for frame in sent:
+                a.send("b", frame, Channel.GOSSIP_STREAM)
+            assert sorted(await b.until(20, Channel.GOSSIP_STREAM)) == sent
+            await asyncio.sleep(0.05)
+            assert [entry for entry in a.log + b.log if entry[0] == "lost"] == []
+            await b.transport.close()
+            a.send("b", b"refused", Channel.GOSSIP_STREAM)
+            await a.told("lost", "b", Channel.GOSSIP_STREAM)
 
     run(script())
 
