@@ -92,7 +92,7 @@ scaling_times = scaling_runs.pivot_table("converged", REPLICAS, WORKERS, aggfunc
 scaling_times.round(1)
 
 # %% [markdown]
-# An engine starts one container every 250 ms, so the time grows with the number of replicas per node. The manager runs tasks too, so
+# By default, an engine starts one container every 100 ms, so the time grows with the number of replicas per node. The manager runs tasks too, so
 # 2 workers make 3 nodes. Here, the larger swarm is the faster one.
 #
 # ## The election timeout

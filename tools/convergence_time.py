@@ -120,7 +120,7 @@ quantile that falls among such runs. Times are simulated seconds.
 The time consists of an election, the six heartbeat periods that a new leader waits for nodes to
 report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
 no time, so the first panel doesn't show the load on a real manager. An engine starts one container
-every 250 ms, so the second panel rises once each surviving node has to start many replacements.
+every 100 ms, so the second panel rises once each surviving node has to start many replacements.
 Every lost packet costs a retransmission timeout, so the third panel is worse than TCP with fast
 retransmission.
 """

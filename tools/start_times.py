@@ -3,7 +3,7 @@
     python -m tools.start_times IMAGE
 
 The engine must be an idle swarm of one node, and must have the image, which needs `sleep`. The
-figures are the source of `EXCLUSIVE_START_TIME` in `simswarm/worlds/sim/machine/engine.py`.
+figures are the source of `compute_exclusive_start_time` in `worlds/sim/machine/engine.py`.
 """
 
 from __future__ import annotations

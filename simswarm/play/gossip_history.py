@@ -20,7 +20,7 @@ from simswarm.swarm.gossip.agent import Packet, Part
 from simswarm.swarm.gossip.probe import Ack, IndirectPing, Nack, Ping
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.network.streams import Datagrams, Stream
+from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.world import SimulatedWorld
 
 FOLLOW_TIME: Duration = 2 * SECOND
@@ -136,7 +136,7 @@ class GossipHistory:
         self._sequences.clear()
         self._frames.clear()
 
-    def _on_frame(self, event: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
+    def _on_frame(self, event: str, flow: Flow, frame: bytes, why: str) -> None:
         if event == "net.sent" or flow.channel not in _CHANNELS:
             return
         for position, sent in enumerate(self._frames):

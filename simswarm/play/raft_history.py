@@ -24,7 +24,7 @@ from simswarm.swarm.raft import messages as raft
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk
 from simswarm.worlds.sim.driver import Host
-from simswarm.worlds.sim.network.streams import Datagrams, Stream
+from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.world import SimulatedWorld
 
 KEPT_ENTRIES = 32
@@ -188,7 +188,7 @@ class RaftHistory:
             _drop_oldest(self._descriptions)
         return self._descriptions[key]
 
-    def _on_frame(self, event: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
+    def _on_frame(self, event: str, flow: Flow, frame: bytes, why: str) -> None:
         if flow.channel not in _CHANNELS:
             return
         source, target = flow.source.name, flow.target.name

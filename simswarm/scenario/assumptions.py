@@ -8,8 +8,6 @@ from collections.abc import Iterable, Sequence
 from simswarm.scenario.text.settings import SettingPathError, split_path
 from simswarm.swarm.base.values import Value
 
-ARP_CACHE = "model.arp_cache"
-"""The key of the assumption that a node's containers share an ARP cache. No setting changes it."""
 HEALTH_CHECK = "model.health_check"
 """The key of the assumption that the command of a health check detects the simulated health."""
 MAX_SUBJECTS = 6
@@ -22,7 +20,6 @@ _TOPICS = {
     **dict.fromkeys(("holds", "data", "volumes", "shared", "state"), "data directories"),
     **dict.fromkeys(("takes", "capacity"), "response times"),
     **dict.fromkeys(("managers", "workers"), "cluster size"),
-    "arp_cache": "a shared ARP cache (optimistic)",
     "balancer": "load balancer",
     "boot": "node boot time",
     "calls": "calls between services",

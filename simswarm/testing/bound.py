@@ -28,7 +28,7 @@ from simswarm.swarm.model.specs import (
     get_desired_task_count,
 )
 from simswarm.worlds.sim.distributions import U32, sampler
-from simswarm.worlds.sim.machine.engine import EXCLUSIVE_START_TIME
+from simswarm.worlds.sim.machine.engine import compute_exclusive_start_time
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, START_INTERVAL
 from simswarm.worlds.sim.machine.images import LISTEN, ONE_SHOT_TIME, Images
 
@@ -55,7 +55,9 @@ def compute_convergence_bound(scenario: Scenario) -> Duration:
         map(_get_health_check_interval, services), default=0
     )
     # In the worst case, all tasks wait for their turn on one engine.
-    queued = EXCLUSIVE_START_TIME * sum(_count_max_slots(scenario, spec) for spec in services)
+    slowest_start = max(_get_upper_bound(image.start) for image in _list_images(scenario))
+    turn = compute_exclusive_start_time(slowest_start)
+    queued = turn * sum(_count_max_slots(scenario, spec) for spec in services)
     replaced = (
         max((_get_restart_delay(service) for service in services), default=0)
         + start_time

@@ -13,7 +13,6 @@ from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.assumptions import (
-    ARP_CACHE,
     HEALTH_CHECK,
     Assumption,
 )
@@ -60,8 +59,6 @@ class Usage(Value, frozen=True):
     """Services that a request was sent to."""
     launched: frozenset[str] = frozenset()
     """Images that were pulled or started after time 0, that is, not only while `begin` waited."""
-    arp_borrowers: frozenset[str] = frozenset()
-    """Services of which a task has responded only through another container's ARP entry."""
 
 
 def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner) -> Usage:
@@ -85,7 +82,6 @@ def compute_usage(scenario: Scenario, view: ClusterView, traffic: TrafficRunner)
         stopped=entries(actions["stop"]),
         reached=frozenset(name for flow in traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
-        arp_borrowers=traffic.arp_borrowers,
     )
 
 
@@ -120,7 +116,6 @@ def collect_assumptions(
         *_find_memory_assumptions(scenario, usage),
         *_find_data_assumptions(scenario),
         *_find_request_assumptions(inferred, usage),
-        *_find_arp_assumptions(usage),
         *cluster_assumptions(scenario),
     ]
 
@@ -246,16 +241,6 @@ def _find_request_assumptions(inferred: InferenceResult, usage: Usage) -> Iterat
         if flow.is_from_outside and flow.balancer is None:
             key = f"traffic.{_format_flow_key(number, flow)}.balancer"
             yield Assumption(key, one_line(CheckingBalancer().model_dump()))
-
-
-def _find_arp_assumptions(usage: Usage) -> Iterator[Assumption]:
-    if usage.arp_borrowers:
-        services = ", ".join(sorted(usage.arp_borrowers))
-        reason = (
-            f"optimistic: a task of {services} responded to a caller that was missing from its "
-            "node's peer table; in Docker, such requests can time out"
-        )
-        yield Assumption(ARP_CACHE, "shared", reason)
 
 
 def find_health_assumptions(scenario: Scenario, view: ClusterView) -> Iterator[Assumption]:

@@ -10,7 +10,8 @@ Invariants:
     I1. An effect with `after=token` is performed once that write is durable. A crash before that
         drops it.
     I2. Streams are FIFO per (target, channel); a waiting or large message on one channel never
-        delays another channel. Datagrams may be lost, duplicated and reordered.
+        delays another channel. Datagrams may be lost, duplicated and reordered. The messages of
+        `GOSSIP_STREAM` are independent of each other, and so may be reordered too.
     I3. At most `STREAM_QUEUE_LIMIT` messages wait for a peer. One more breaks the stream, which is
         reported as `PeerLost`.
     I4. Timers use `now.mono` only. Setting a timer again replaces its deadline.
@@ -68,7 +69,7 @@ class Channel(IntEnum):
     GOSSIP = 6
     """Datagrams of gossip."""
     GOSSIP_STREAM = 7
-    """Exchanges of full state between gossiping nodes."""
+    """Exchanges of gossip over TCP. Each message has a connection of its own."""
 
 
 DATAGRAMS = (Channel.DATAGRAM, Channel.GOSSIP)

@@ -80,7 +80,7 @@ from simswarm.worlds.sim.machine.timers import Timer, Timers
 from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import Profile
-from simswarm.worlds.sim.network.streams import Datagrams, Stream
+from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.recorder import Fields, Recorder
 
 
@@ -156,7 +156,7 @@ class RaftProgress(NamedTuple):
 class _UnreadFrame(NamedTuple):
     """A frame that has arrived but wasn't read yet."""
 
-    flow: Stream | Datagrams
+    flow: Flow
     frame: bytes
 
 
@@ -314,7 +314,7 @@ class Host:
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
-    def deliver(self, flow: Stream | Datagrams, frame: bytes) -> None:
+    def deliver(self, flow: Flow, frame: bytes) -> None:
         if self._blocked:
             self._inbox.append(_UnreadFrame(flow, frame))
             return

@@ -57,7 +57,7 @@ from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import Profile, lan
 from simswarm.worlds.sim.network.raft_transport import RaftTransport
-from simswarm.worlds.sim.network.streams import Datagrams, Stream, Tap
+from simswarm.worlds.sim.network.streams import Flow, Tap
 from simswarm.worlds.sim.network.tap import MessageTap
 from simswarm.worlds.sim.object_pool import ObjectPool
 from simswarm.worlds.sim.recorder import Level, Recorder
@@ -153,7 +153,7 @@ class SimulatedWorld(World):
         """Report each sent, delivered and dropped frame to `tap`. Call it before the first boot."""
         earlier = self._shared.network.tap
 
-        def call_both(kind: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
+        def call_both(kind: str, flow: Flow, frame: bytes, why: str) -> None:
             if earlier is not None:
                 earlier(kind, flow, frame, why)
             tap(kind, flow, frame, why)

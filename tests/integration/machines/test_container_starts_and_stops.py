@@ -22,7 +22,7 @@ def list_actions(run, action):
     return [record for record in records if record.get("action") == action]
 
 
-@pytest.mark.parametrize(("start", "gap"), [("500ms", 0.25), ("3s", 0.25), ("100ms", 0.1)])
+@pytest.mark.parametrize(("start", "gap"), [("500ms", 0.1), ("3s", 0.6), ("20s", 1)])
 def test_each_engine_starts_its_containers_in_turn(start, gap):
     service = {"command": "./serve", "deploy": {"replicas": 8}}
     run = run_web(service, workers=1, images={"alpine:3.20": {"start": start}})

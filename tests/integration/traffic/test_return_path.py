@@ -9,7 +9,6 @@ import pytest
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.scenario.assumptions import ARP_CACHE, Assumption, format_assumption_report
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import get_routing_tables
@@ -44,26 +43,8 @@ def test_a_client_still_gets_responses_after_its_node_has_lost_its_last_task(via
     assert causes(run_with_gap(via, [{"at": "4s", "scale": {"local": 0}}])) == set()
 
 
-def test_a_new_task_responds_to_a_caller_that_its_node_has_served():
-    assert NO_WAY_BACK not in causes(run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}]))
-
-
-def test_the_arp_cache_ends_with_the_last_container_of_the_node():
-    runner = ScenarioRunner(
-        scenario(
-            {"web": on("w1", ports=["80:80"])},
-            {"entry": "w2", "timeout": "1s"},
-            events=[{"at": "2s", "scale": {"web": 0}}, {"at": "8s", "scale": {"web": 1}}],
-            until="15s",
-        )
-    )
-    runner.form()
-    runner.advance(7 * SECOND)
-    tables = get_routing_tables(runner.world.host("w1"))
-    assert tables is not None
-    tables.overlays[tables.discovery.ingress].reachable.clear()
-    runner.advance(15 * SECOND)
-    assert NO_WAY_BACK in causes(runner.finish())
+def test_a_new_task_cannot_respond_to_a_caller_that_only_an_older_task_has_served():
+    assert NO_WAY_BACK in causes(run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}]))
 
 
 @pytest.mark.slow
@@ -71,21 +52,3 @@ def test_the_arp_cache_ends_with_the_last_container_of_the_node():
 def test_a_worker_that_was_cut_off_loses_no_requests_after_the_heal(seed):
     done = play(load_scenario(AFTER_A_HEAL, {"until": "70s"}, runnable=True), RunOptions(seed=seed))
     assert [expectation.verdict for expectation in done.expectations] == ["pass"]
-
-
-def list_arp_assumptions(done: Run) -> list[Assumption]:
-    return [assumption for assumption in done.assumptions if assumption.key == ARP_CACHE]
-
-
-@pytest.mark.slow
-def test_a_response_through_the_arp_entry_of_another_task_is_an_assumption():
-    done = run_with_gap("vip", [{"at": "4s", "scale": {"web": 2}}])
-    (assumption,) = list_arp_assumptions(done)
-    assert "web" in assumption.reason
-    (summary,) = format_assumption_report(done.assumptions, verbose=False)
-    assert "a shared ARP cache (optimistic)" in summary
-
-
-@pytest.mark.slow
-def test_a_response_through_the_own_arp_entry_of_a_task_is_no_assumption():
-    assert list_arp_assumptions(run_with_gap("vip", [])) == []

@@ -6,6 +6,8 @@ The times of SYNs are those of Linux 7.3 between two network namespaces, with a 
 from __future__ import annotations
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 import simswarm
 from simswarm.report.facts.knowledge import TaskListings
@@ -14,6 +16,7 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
+from tests.paths import DATA
 from tests.worlds.sim.bench import Wires
 
 GOSSIP = Channel.GOSSIP_STREAM
@@ -55,6 +58,49 @@ def test_a_syn_is_repeated_each_second_and_then_less_often(heal_after, arrives):
 def test_an_attempt_times_out_if_the_next_syn_would_be_too_late():
     wires = Wires("a", "b")
     assert arrival(wires, cut(wires), GOSSIP, 7500) is None
+    assert wires["a"].lost_peers == [("b", GOSSIP)]
+
+
+def list_arrivals(sends, heal_at, is_power_loss):
+    """Send a frame at each time in ms, during or after a fault; return (arrival, frame) pairs."""
+    wires = Wires("a", "b")
+    if is_power_loss:
+        wires.crash("b", silent=True)
+        wires.env.call_in(heal_at * MILLISECOND, wires.boot, "b")
+    else:
+        wires.env.call_in(heal_at * MILLISECOND, wires.network.faults.heal, cut(wires))
+    for at in sends:
+        wires.env.call_in(at * MILLISECOND, lambda at: wires.send("a", "b", b"%d" % at, GOSSIP), at)
+    wires.run(60 * SECOND)
+    return sorted((at, frame) for at, _, frame in wires["b"].got)
+
+
+@given(
+    st.sets(st.integers(0, 20_000), min_size=2, max_size=5), st.integers(1, 20_000), st.booleans()
+)
+def test_each_gossip_exchange_arrives_as_if_it_were_alone(sends, heal_at, is_power_loss):
+    alone = [pair for at in sends for pair in list_arrivals([at], heal_at, is_power_loss)]
+    assert list_arrivals(sends, heal_at, is_power_loss) == sorted(alone)
+    assert {frame for _, frame in alone} >= {b"%d" % at for at in sends if at > heal_at - 5000}
+
+
+def test_the_timeout_of_an_earlier_exchange_is_not_reported_as_that_of_a_later_one():
+    wires = Wires("a", "b")
+    cut(wires)
+    wires.send("a", "b", b"ping", GOSSIP)
+    wires.run(5 * SECOND)
+    wires.send("a", "b", b"reconnect", GOSSIP)
+    wires.run(9 * SECOND)
+    assert wires["a"].lost_peers == []
+    wires.run(2 * SECOND)
+    assert wires["a"].lost_peers == [("b", GOSSIP)]
+
+
+def test_a_host_without_its_process_refuses_a_gossip_exchange_at_once():
+    wires = Wires("a", "b")
+    wires.crash("b", silent=False)
+    wires.send("a", "b", b"reconnect", GOSSIP)
+    wires.run(10 * MILLISECOND)
     assert wires["a"].lost_peers == [("b", GOSSIP)]
 
 
@@ -126,3 +172,9 @@ def has_all_names_back(seed):
 @pytest.mark.slow
 def test_a_worker_has_its_names_back_about_two_seconds_after_a_long_cut():
     assert sum(map(has_all_names_back, range(1, 21))) >= 18
+
+
+@pytest.mark.slow
+def test_calls_usually_succeed_again_three_seconds_after_a_short_cut():
+    runs = [simswarm.run(DATA / "short-partition.yaml", seed=seed) for seed in range(1, 21)]
+    assert sum(run.result["verdict"] == "pass" for run in runs) >= 11

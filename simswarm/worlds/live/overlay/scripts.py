@@ -21,7 +21,7 @@ TABLE = "ip simswarm"
 BALANCED = 0x5357
 """The packet mark that is set on the first packet of a load-balanced connection."""
 CLOSED_PORT = 1
-"""Connections to a virtual IP without tasks are sent here, so that the kernel refuses them."""
+"""If all tasks of a virtual IP are stopping, its connections are sent here to be refused."""
 VIRTUAL_LABEL = "lo:vip"
 
 # Both kinds of NAT come before Docker's own, which serves the ports in host mode.

@@ -56,7 +56,7 @@ doesn't visibly change a convergence time: at 200 ms, the queue adds several sec
 """
 
 
-class Flow(Protocol):
+class FrameSender(Protocol):
     """A stream or a datagram flow that uses a link."""
 
     def on_frame_released(self, frame: bytes) -> None:
@@ -98,7 +98,7 @@ class Link:
         """True while a `hold` fault buffers all messages."""
         self.selective = False
         """True if messages are filtered by type or size; see `drops` and `is_too_large`."""
-        self._held: deque[tuple[Flow, bytes]] = deque()
+        self._held: deque[tuple[FrameSender, bytes]] = deque()
         self.mtu = 0
         """The size of the largest packet that passes; 0: no limit."""
         self._kinds = b""
@@ -186,7 +186,7 @@ class Link:
             self._is_in_burst = self.draws.draw_bool(self._burst_start_probability)
         return self._is_in_burst
 
-    def hold(self, flow: Flow, frame: bytes) -> None:
+    def hold(self, flow: FrameSender, frame: bytes) -> None:
         """Buffer a frame until the fault that holds back the link's messages has ended."""
         self._held.append((flow, frame))
 

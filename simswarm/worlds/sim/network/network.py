@@ -23,9 +23,18 @@ from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.faults import HEALTHY, LINK_KINDS, LinkKind, NetworkFaults
+from simswarm.worlds.sim.network.gossip_connections import GossipConnections
 from simswarm.worlds.sim.network.links import LOOPBACK, Link
 from simswarm.worlds.sim.network.profiles import Profile
-from simswarm.worlds.sim.network.streams import Datagrams, Port, Receiver, Stream, Tap
+from simswarm.worlds.sim.network.streams import (
+    Datagrams,
+    Flow,
+    Port,
+    Receiver,
+    Stream,
+    Tap,
+    TcpFlow,
+)
 
 
 class _ConnectionLost(Value, frozen=True):
@@ -41,6 +50,10 @@ class _ConnectionLost(Value, frozen=True):
 
 def _get_link_kind(channel: Channel) -> LinkKind:
     return "gossip" if channel >= Channel.GOSSIP else "raft"
+
+
+def _list_incoming_streams(port: Port) -> list[Stream]:
+    return [flow for flow in port.incoming.values() if isinstance(flow, Stream)]
 
 
 class Network:
@@ -87,10 +100,10 @@ class Network:
     def stream(self, source: Port, target: str, channel: Channel) -> Stream:
         """Return the stream to an existing node, and open it if necessary."""
         flow = source.outgoing[channel].get(target) or self._open_flow(source, target, channel)
-        assert isinstance(flow, Stream), "expected a stream channel, not a datagram channel"
+        assert isinstance(flow, Stream), "expected the channel of an ordered stream"
         return flow
 
-    def _open_flow(self, source: Port, name: str, channel: Channel) -> Stream | Datagrams | None:
+    def _open_flow(self, source: Port, name: str, channel: Channel) -> Flow | None:
         target = self._ports.get(name)
         if target is None:
             if channel not in DATAGRAMS:
@@ -99,12 +112,15 @@ class Network:
                 lost = _ConnectionLost(source.name, source.incarnation, name, channel)
                 self._env.call_in(delay, self._on_connection_lost, lost)
             return None
-        flow: Stream | Datagrams
+        flow: Flow
         if channel in DATAGRAMS:
             flow = Datagrams(self._env, source, target, channel, self.tap)
             flow.generation = self.link(source, target, _get_link_kind(channel)).generation
         else:
-            flow = Stream(self._env, source, target, channel, self.tap)
+            if channel is Channel.GOSSIP_STREAM:
+                flow = GossipConnections(self._env, source, target, self.tap)
+            else:
+                flow = Stream(self._env, source, target, channel, self.tap)
             flow.back = self.link(target, source, _get_link_kind(channel))
             target.incoming[source.name, channel] = flow
         flow.link = self.link(source, target, _get_link_kind(channel))
@@ -173,7 +189,7 @@ class Network:
         port.connected.clear()
         for flows in port.outgoing:
             for flow in flows.values():
-                if isinstance(flow, Stream):
+                if isinstance(flow, TcpFlow):
                     flow.abandon()
             flows.clear()
         for (name, channel), at in closing.items():
@@ -191,11 +207,11 @@ class Network:
             for flow in flows.values():
                 if isinstance(flow, Stream):
                     closing[flow.target.name, flow.channel] = flow.tail
-        for stream in port.incoming.values():
+        for stream in _list_incoming_streams(port):
             closing.setdefault((stream.source.name, stream.channel), 0)
         arrivals = {}
         for (name, channel), tail in closing.items():
-            link = self.link(port, self._ports[name], _get_link_kind(channel))
+            link = self.link(port, self._ports[name])
             if name != port.name and not link.stalls_streams:
                 arrivals[name, channel] = max(tail, self._env.now + link.delay())
         return arrivals
@@ -207,7 +223,7 @@ class Network:
         if peer.incarnation != lost.incarnation or not peer.running:
             return
         if gone is not None:
-            if self.link(gone, peer, _get_link_kind(lost.channel)).stalls_streams:
+            if self.link(gone, peer).stalls_streams:
                 return
             if peer.reported_gone.get((lost.name, lost.channel), 0) >= lost.since:
                 return  # A reset has already notified the peer.
@@ -228,19 +244,17 @@ class Network:
         count = 0
         ends = ((first, second),) if half_open else ((first, second), (second, first))
         for source, target in ends:
-            for stream in list(self._ports[target].incoming.values()):
+            for stream in _list_incoming_streams(self._ports[target]):
                 if stream.source.name == source:
                     count += stream.reset(half_open=half_open)
         return count
 
     def backlog(self) -> Duration:
         """Return the time until all in-flight control-plane frames arrive or are retransmitted."""
-        streams = (stream for port in self._ports.values() for stream in port.incoming.values())
-        ends = (
-            max(stream.tail, stream.resent_at)
-            for stream in streams
-            if _get_link_kind(stream.channel) == "raft"
+        streams = (
+            stream for port in self._ports.values() for stream in _list_incoming_streams(port)
         )
+        ends = (max(stream.tail, stream.resent_at) for stream in streams)
         return max(0, max(ends, default=0) - self._env.now)
 
     def drop_datagrams(self) -> None:

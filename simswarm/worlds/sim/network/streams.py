@@ -38,11 +38,13 @@ deadlines for the calls that each channel carries, because it never waits for TC
 Simplified: on an open path, opening a connection takes no time. Without an ARP reply, an attempt
 lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are never lost or
 delayed, except by a cut.
-Link faults are tracked in `faults.py`, and streams are opened in `network.py`.
+Link faults are tracked in `faults.py`, and streams are opened in `network.py`. Gossip has no
+lasting streams: see `gossip_connections.py`.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from typing import Protocol
@@ -81,10 +83,9 @@ of socket buffer (Linux net.core.rmem_default) with packets of some 400 B.
 """
 DATAGRAM_BACKLOG: Duration = 100 * MILLISECOND
 """A throttled link drops datagrams that would have to wait longer than this."""
-_GOSSIP = (Channel.GOSSIP, Channel.GOSSIP_STREAM)
 _SESSION = (Channel.CONTROL, Channel.HEARTBEAT)
 """Channels of the connection that an agent opens for a session and closes when a call on it
-times out. All but gossip share the connection that swarmkit's raft keeps to each member, which only
+times out. The others share the connection that swarmkit's raft keeps to each member, which only
 TCP ends. Source: swarmkit agent/session.go, manager/state/raft/transport.
 """
 _UNOPENED = -1
@@ -98,7 +99,7 @@ the target has lost the connection.
 class Receiver(Protocol):
     """The receiving node at the end of a stream."""
 
-    def deliver(self, flow: Stream | Datagrams, frame: bytes) -> None:
+    def deliver(self, flow: Flow, frame: bytes) -> None:
         """Take a frame that has arrived. Call `flow.on_frame_consumed()` once it is read."""
         ...
 
@@ -107,7 +108,7 @@ class Receiver(Protocol):
         ...
 
 
-Tap = Callable[[str, "Stream | Datagrams", bytes, str], None]
+Tap = Callable[[str, "Flow", bytes, str], None]
 """A tracing callback. It receives the record kind, the flow, the frame and the drop reason."""
 
 
@@ -131,10 +132,10 @@ class Port:
         """True if the host has power, so that its kernel responds even if no process runs."""
         self.queue_for_peer: Callable[[Stream, bytes], bool] | None = None
         """Hook that queues Raft frames on slow links, and returns True if it did so."""
-        self.outgoing: list[dict[str, Stream | Datagrams]] = [{} for _ in Channel]
+        self.outgoing: list[dict[str, Flow]] = [{} for _ in Channel]
         """The outgoing flows, by channel and target."""
-        self.incoming: dict[tuple[str, int], Stream] = {}
-        """The incoming streams, by source and channel."""
+        self.incoming: dict[tuple[str, int], TcpFlow] = {}
+        """The incoming TCP flows, by source and channel."""
         self.reported_gone: dict[tuple[str, int], int] = {}
         """By peer and channel: the incarnation that a reset has reported as gone."""
         self.connected: dict[tuple[str, int], int] = {}
@@ -160,10 +161,8 @@ class Port:
 
 
 def _get_connection_kind(channel: Channel) -> int:
-    """Return the connection that carries a channel: 0 (Raft), 1 (agent session) or 2 (gossip)."""
-    if channel in _SESSION:
-        return 1
-    return 2 if channel in _GOSSIP else 0
+    """Return the connection that carries a channel: 0 (Raft) or 1 (agent session)."""
+    return 1 if channel in _SESSION else 0
 
 
 def next_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
@@ -187,15 +186,14 @@ def next_syn_retransmission_time(lost_at: Instant, now: Instant) -> Instant:
     return at
 
 
-class Stream:
-    """An ordered stream of frames from one node to another on one channel."""
+class Flow(ABC):
+    """The frames from one node to another on one channel."""
 
     def __init__(
         self, env: SimEnvironment, source: Port, target: Port, channel: Channel, tap: Tap | None
     ) -> None:
         self._env = env
         self._tap = tap
-        self._arrive = self._on_frame_arrival
         self.source = source
         self.target = target
         self.channel = channel
@@ -203,22 +201,100 @@ class Stream:
         """The sender's identity, as last verified by the receiver."""
         self.link: Link
         """The link from source to target."""
+        self.queued = 0
+        """The number of unread frames. TCP's count once they are sent, datagrams on arrival."""
+
+    @abstractmethod
+    def send(self, frame: bytes) -> None:
+        """Send a frame."""
+
+    def on_frame_consumed(self) -> None:
+        """Called when a frame has been read or dropped, which frees its slot in the queue."""
+        self.queued -= 1
+
+    def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
+        if self._tap is not None:
+            self._tap("net.dropped", self, frame, reason)
+
+
+class TcpFlow(Flow):
+    """A flow that retransmits lost frames until a timeout, and reports failures to the sender."""
+
+    def __init__(
+        self, env: SimEnvironment, source: Port, target: Port, channel: Channel, tap: Tap | None
+    ) -> None:
+        super().__init__(env, source, target, channel, tap)
         self.back: Link
         """The reverse direction, for resets."""
+        self._source_incarnation = source.incarnation
+        self._timeout = STREAM_TIMEOUT[channel]
+
+    @abstractmethod
+    def release(self) -> None:
+        """Schedule the retransmission of the waiting frames, if the target is reachable."""
+
+    @abstractmethod
+    def _drop_waiting_frames(self, reason: str) -> None:
+        """Discard the frames that are waiting for a retransmission."""
+
+    def abandon(self) -> None:
+        """End the flow after its sender crashed. Only frames already in flight may arrive."""
+        self._drop_waiting_frames("sender crashed")
+        if self.target.incoming.get((self.source.name, self.channel)) is self:
+            del self.target.incoming[self.source.name, self.channel]
+
+    def _has_source_crashed(self) -> bool:
+        return self.source.incarnation != self._source_incarnation
+
+    def _is_target_reachable(self) -> bool:
+        """Return True if the target's kernel can respond, even if only with a reset."""
+        return self.target.powered and not self.link.stalls_streams
+
+    def _compute_next_syn_time(self, first_sent: Instant) -> Instant:
+        """Return the time at which an unanswered SYN leaves again, now that the path is open."""
+        now = self._env.now
+        if self.link.arp_resolved_at > now:
+            return self.link.arp_resolved_at
+        return next_syn_retransmission_time(first_sent, now)
+
+    def _draw_transit_time(self) -> Duration:
+        """Return how long a frame takes on a link with losses or reordering."""
+        link = self.link
+        latency = link.delay()
+        delay = latency + link.draw_reorder_delay()
+        timeout = RTO + 2 * latency
+        while link.loss and delay <= self._timeout and link.draw_packet_loss():
+            delay += timeout
+            timeout = min(2 * timeout, RTO_MAX)
+        return delay
+
+    def _drop_frame(self, frame: bytes, reason: str) -> None:
+        self._trace_dropped_frame(frame, reason)
+        self.on_frame_consumed()
+
+    def _report_stream_lost(self, _: None) -> None:
+        if self.source.running and not self._has_source_crashed():
+            self.source.receiver.on_stream_lost(self.target.name, self.channel)
+
+
+class Stream(TcpFlow):
+    """An ordered stream of frames from one node to another on one channel."""
+
+    def __init__(
+        self, env: SimEnvironment, source: Port, target: Port, channel: Channel, tap: Tap | None
+    ) -> None:
+        super().__init__(env, source, target, channel, tap)
+        self._arrive = self._on_frame_arrival
         self.broken = False
-        self.queued = 0
-        """Frames that were sent but not yet read."""
         self.tail: Instant = 0
         """Arrival time of the last frame on the wire."""
         self.resent_at: Instant = 0
         """The time at which held frames are, or last were, sent again."""
         self.incarnation = source.get_peer_incarnation(target, channel)
         """The incarnation of the target process. Any other process responds with a reset."""
-        self._source_incarnation = source.incarnation
         self._has_delivered = False
         """True once a frame has arrived on this stream."""
         self._idle_at: Instant = 0
-        self._timeout = STREAM_TIMEOUT[channel]
         self._held: deque[bytes] = deque()
         self._held_since: Instant = 0
         self._requeued_count = 0
@@ -253,12 +329,6 @@ class Stream:
             return
         elif link.selective and self._drop_or_hold_if_filtered(frame):
             return
-        elif self.channel in _GOSSIP and link.compute_transmission_time(len(frame)) > self._timeout:
-            self._trace_dropped_frame(
-                frame, "too late"
-            )  # The receiver's deadline ends the exchange.
-            self.on_frame_consumed()
-            return
         else:
             delay = self._draw_transit_time()
             if delay > self._timeout:
@@ -268,17 +338,6 @@ class Stream:
             at = self._idle_at + delay
         self.tail = max(at, self.tail)
         env.call_at(self.tail, self._arrive, frame)
-
-    def _draw_transit_time(self) -> Duration:
-        """Return how long a frame takes on a link with losses or reordering."""
-        link = self.link
-        latency = link.delay()
-        delay = latency + link.draw_reorder_delay()
-        timeout = RTO + 2 * latency
-        while link.loss and delay <= self._timeout and link.draw_packet_loss():
-            delay += timeout
-            timeout = min(2 * timeout, RTO_MAX)
-        return delay
 
     def _on_frame_arrival(self, frame: bytes) -> None:
         if self.broken:
@@ -300,15 +359,8 @@ class Stream:
         Frames that were waiting for the source to boot are sent at once.
         """
         source, target = self.source, self.target
-        if source.incarnation != self._source_incarnation:
-            return  # The source has crashed since.
-        if self.channel is Channel.GOSSIP_STREAM:
-            # The response uses the source's connection, so it must not wait behind an earlier SYN.
-            back = target.outgoing[self.channel].get(source.name)
-            if isinstance(back, Stream) and back.incarnation != source.incarnation:
-                back._on_retransmission(back._held_since)
-        if self.channel in _GOSSIP:
-            return  # Nothing is known of the source's other connections.
+        if self._has_source_crashed():
+            return
         for channel in _SESSION:
             target.forget_stale_connection(source, channel)
             flow = target.outgoing[channel].get(source.name)
@@ -324,7 +376,7 @@ class Stream:
     def _on_undeliverable_frame(self, frame: bytes) -> None:
         """Handle a frame that can't be delivered: the link is cut or the target process is gone."""
         target = self.target
-        if self.source.incarnation != self._source_incarnation:
+        if self._has_source_crashed():
             self._trace_dropped_frame(frame, "sender crashed")  # It won't be retransmitted.
         elif self.link.stalls_streams:
             self._requeue_frame(frame)
@@ -332,9 +384,6 @@ class Stream:
             self._requeue_frame(frame)  # The host doesn't respond, so TCP keeps retransmitting.
         elif self.incarnation == _RESET:
             self._trace_dropped_frame(frame, "stream reset")
-        elif target.running and self.channel is Channel.GOSSIP_STREAM:
-            self.incarnation = target.incarnation  # Gossip opens a connection for each exchange.
-            self._on_frame_arrival(frame)
         elif target.running and self.incarnation == _UNOPENED:
             self.incarnation = self.source.get_peer_incarnation(target, self.channel)
             self._on_frame_arrival(frame)
@@ -355,8 +404,7 @@ class Stream:
     def _drop_or_hold_if_filtered(self, frame: bytes) -> bool:
         """Apply the link's message filter and MTU; return True if the frame is dropped or held."""
         if self.link.should_drop(frame):
-            self._trace_dropped_frame(frame, "filtered")
-            self.on_frame_consumed()
+            self._drop_frame(frame, "filtered")
             return True
         if self.link.is_too_large(frame):
             self._hold_frame(frame)
@@ -384,7 +432,7 @@ class Stream:
         """Resume sending a frame that the link had held back, ahead of all later frames."""
         if self.broken:
             self._trace_dropped_frame(frame, "stream broke")
-        elif self.source.incarnation != self._source_incarnation:
+        elif self._has_source_crashed():
             self._trace_dropped_frame(frame, "sender crashed")
         elif self.link.stalls_streams:
             self._requeue_frame(frame)
@@ -418,8 +466,7 @@ class Stream:
         if frame in self._held:
             self._held.remove(frame)
             self._requeued_count = max(0, self._requeued_count - 1)
-            self._trace_dropped_frame(frame, "too late")
-            self.on_frame_consumed()
+            self._drop_frame(frame, "too late")
 
     def _on_timeout(self, since: Instant) -> None:
         if self._held and self._held_since == since and not self.broken:
@@ -430,26 +477,22 @@ class Stream:
 
     def release(self) -> None:
         """Schedule buffered frames for the next TCP retransmission, if the target is reachable."""
-        is_target_on = self.target.running or self.target.powered
-        if not self._held or self.link.stalls_streams or not is_target_on:
+        if not self._held or not self._is_target_reachable():
             return
-        now = self._env.now
-        if not self._is_connecting():
-            at = next_retransmission_time(self._held_since, now)
-        elif self.link.arp_resolved_at > now:
-            at = self.link.arp_resolved_at
+        if self._is_connecting():
+            at = self._compute_next_syn_time(self._held_since)
         else:
-            at = next_syn_retransmission_time(self._held_since, now)
+            at = next_retransmission_time(self._held_since, self._env.now)
         self.resent_at = at
         self._env.call_at(at, self._on_retransmission, self._held_since)
 
     def _is_connecting(self) -> bool:
         """Return True if the held frames are waiting for a new connection to be established.
 
-        Gossip opens a connection for each exchange, and an agent for each session. Any node
-        reconnects after it has lost the connection to a peer's process.
+        An agent opens a connection for each session. Any node reconnects after it has lost the
+        connection to a peer's process.
         """
-        if self.channel is Channel.GOSSIP_STREAM or self.incarnation == _UNOPENED:
+        if self.incarnation == _UNOPENED:
             return True
         return self.channel is Channel.CONTROL and not self._has_delivered
 
@@ -469,9 +512,7 @@ class Stream:
     def close(self) -> None:
         """Close the stream: frames in flight are lost, and a later `Send` opens a new stream."""
         self.broken = True
-        for frame in self._held:
-            self._trace_dropped_frame(frame, "stream broke")
-        self._held.clear()
+        self._drop_waiting_frames("stream broke")
         name = self.target.name
         channel = self.channel
         if self.source.outgoing[channel].get(name) is self:
@@ -479,18 +520,10 @@ class Stream:
         if self.target.incoming.get((self.source.name, channel)) is self:
             del self.target.incoming[self.source.name, channel]
 
-    def abandon(self) -> None:
-        """End the stream after its sender crashed. Only frames already in flight may arrive."""
+    def _drop_waiting_frames(self, reason: str) -> None:
         for frame in self._held:
-            self._trace_dropped_frame(frame, "sender crashed")
+            self._trace_dropped_frame(frame, reason)
         self._held.clear()
-        if self.target.incoming.get((self.source.name, self.channel)) is self:
-            del self.target.incoming[self.source.name, self.channel]
-
-    def _report_stream_lost(self, _: None) -> None:
-        source = self.source
-        if source.running and source.incarnation == self._source_incarnation:
-            source.receiver.on_stream_lost(self.target.name, self.channel)
 
     def _close_on_queue_overflow(self, frame: bytes) -> None:
         self._trace_dropped_frame(frame, "queue full")
@@ -505,35 +538,18 @@ class Stream:
         if target.incarnation == incarnation and target.running and not self.link.stalls_streams:
             target.receiver.on_stream_lost(self.source.name, self.channel)
 
-    def on_frame_consumed(self) -> None:
-        """Called when a frame has been read or dropped, which frees its slot in the queue."""
-        self.queued -= 1
 
-    def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
-        if self._tap is not None:
-            self._tap("net.dropped", self, frame, reason)
-
-
-class Datagrams:
+class Datagrams(Flow):
     """Datagrams from one node to another; they may be lost, duplicated and reordered."""
 
     def __init__(
         self, env: SimEnvironment, source: Port, target: Port, channel: Channel, tap: Tap | None
     ) -> None:
-        self._env = env
-        self._tap = tap
+        super().__init__(env, source, target, channel, tap)
         self._arrive = self._on_frame_arrival
         self._idle_at: Instant = 0
-        self.source = source
-        self.target = target
-        self.channel = channel
-        self.verified_peer = NOT_VERIFIED
-        """The sender's identity, as last verified by the receiver."""
-        self.link: Link
         self.generation = 0
         """The generation of its link at the time when it was opened."""
-        self.queued = 0
-        """Datagrams that have arrived but weren't read yet."""
 
     def send(self, frame: bytes) -> None:
         """Send a frame as a datagram. The sender isn't notified if the frame is lost."""
@@ -589,14 +605,6 @@ class Datagrams:
             if self._tap is not None:
                 self._tap("net.delivered", self, frame, "")
             self.target.receiver.deliver(self, frame)
-
-    def on_frame_consumed(self) -> None:
-        """Called when a frame has been read or dropped, which frees its slot in the queue."""
-        self.queued -= 1
-
-    def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
-        if self._tap is not None:
-            self._tap("net.dropped", self, frame, reason)
 
 
 assert set(STREAM_TIMEOUT) == set(Channel) - set(DATAGRAMS)

@@ -11,7 +11,7 @@ from itertools import count
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.summaries import summarize_raft_message
-from simswarm.worlds.sim.network.streams import Datagrams, Stream
+from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.recorder import Recorder
 
 _Key = tuple[str, str, bytes]
@@ -30,7 +30,7 @@ class MessageTap:
         self._ended: _Frames = defaultdict(list)
         """Frames that have arrived or were dropped; a duplicate or a replay may still follow."""
 
-    def __call__(self, kind: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
+    def __call__(self, kind: str, flow: Flow, frame: bytes, why: str) -> None:
         self.record(kind, flow.source.name, flow.target.name, frame, why)
 
     def record(self, kind: str, source: str, target: str, frame: bytes, reason: str = "") -> None:

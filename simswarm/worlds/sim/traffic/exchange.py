@@ -29,7 +29,6 @@ from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.network.links import ARP_INTERVAL
 from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
-from simswarm.worlds.sim.traffic.arp import ArpCache
 from simswarm.worlds.sim.traffic.requests import (
     NO_ROUTE,
     REFUSED,
@@ -49,10 +48,13 @@ from simswarm.worlds.sim.traffic.routing import (
     find_node_by_address,
     find_route,
     is_backend_removed,
+    is_through_virtual_ip,
+    is_virtual_ip_missing,
 )
 from simswarm.worlds.sim.traffic.tcp import (
     HEADER_BYTES,
     INITIAL_WINDOW,
+    ArpCache,
     Path,
     find_entry_failure_cause,
     generate_backoff_timeouts,
@@ -62,6 +64,12 @@ from simswarm.worlds.sim.traffic.tcp import (
 from simswarm.worlds.sim.world import SimulatedWorld
 
 ARP_ATTEMPTS = 3
+VIRTUAL_IP_ARP_LIFETIME: Duration = 45 * SECOND
+"""Time for which a node's callers keep the MAC address of a virtual IP that no longer responds.
+
+Linux draws this time at random (see `ARP_EXPIRY`). This is the longest that was seen on Engine 28,
+so calls rather hang for too long than fail too soon.
+"""
 IDLE_TIMEOUT: Duration = 15 * MINUTE
 """Time after which IPVS expires an idle connection, without notifying either end."""
 MAX_WINDOW = 6 * 2**20
@@ -119,6 +127,7 @@ class ServerLookup(Protocol):
 
     world: SimulatedWorld
     open_exchanges: int
+    virtual_ip_uses: dict[tuple[str, str, str], Instant]
 
     def get_forwarding_tables(self, node: str) -> NodeNetworks | None:
         """Return the tables by which a node forwards packets; None if it has none."""
@@ -458,6 +467,7 @@ class Exchange:
                 return
             connection.used = self._env.now
             if self._is_packet_delivered(connection.path.find_forward_loss_cause()):
+                self._record_virtual_ip_use(connection.path.tables)
                 connection.server.accept(self)
                 yield connection.path.draw_forward_delay()
                 return
@@ -480,6 +490,8 @@ class Exchange:
         is_powered = self._world.hosts[path.route.node].port.powered
         if connection.is_closed or (not container.listening and is_powered):
             return "the container is stopping" if container.running else "the container has ended"
+        if is_virtual_ip_missing(path.tables, path.route):
+            return ""  # The resets below would come from that address.
         if connection.is_expired(self._env.now):
             return f"the load balancer forgot it after {IDLE_TIMEOUT // MINUTE} idle minutes"
         if is_backend_removed(path.tables, path.route):
@@ -493,6 +505,9 @@ class Exchange:
                 self.spec.obstacle or find_entry_failure_cause(self._world.hosts[self.spec.node])
             ):
                 tables = self._choose_route()
+                while is_virtual_ip_missing(tables, self._route):
+                    yield from self._wait_for_virtual_ip(tables)
+                    tables = self._choose_route()
                 yield from self._resolve_destination_node(tables)
                 arp_cache = self._servers.get_arp_cache(self._route)
                 path = Path(self._world, self.spec.node, tables, self._route, arp_cache)
@@ -515,25 +530,66 @@ class Exchange:
             self.spec.pool.add(self._pool_key, self._connection)
 
     def _choose_route(self) -> NodeNetworks:
-        """Select the target task on the first SYN, and return the entry node's routing tables."""
+        """Select the target task for a SYN, and return the entry node's routing tables.
+
+        A repeated SYN keeps its task until the load balancer removes it. If the virtual IP is
+        missing, no task is selected.
+        """
         node = self.spec.node
         to = self.spec.to
+        previous = self._route
         tables = self._servers.get_forwarding_tables(node)
-        is_name = isinstance(to, Name)
+        needs_lookup = isinstance(to, Name) and not previous.network
         # The DNS server of containers is a part of dockerd.
-        if tables is None or (is_name and get_routing_tables(self._world.hosts[node]) is None):
+        if tables is None or (needs_lookup and get_routing_tables(self._world.hosts[node]) is None):
             state = "shutting down" if self._world.is_stopping(node) else "out of the swarm"
-            raise RequestFailed(UNKNOWN_HOST if is_name else REFUSED, f"{node} is {state}")
-        if self._route.node and not is_backend_removed(tables, self._route):
+            raise RequestFailed(UNKNOWN_HOST if needs_lookup else REFUSED, f"{node} is {state}")
+        if is_virtual_ip_missing(tables, previous):
             return tables
-        route = self._route = find_route(node, tables, to, self._entropy)
+        if previous.node and not is_backend_removed(tables, previous):
+            return tables
+        if is_through_virtual_ip(tables, previous):
+            # The kernel repeats a SYN to the same address, without another DNS lookup.
+            to = Address(to.name, previous.network, previous.balancer, is_virtual=True)
+        route = find_route(node, tables, to, self._entropy)
+        self._route = route._replace(name=previous.name) if previous.name else route
+        if is_virtual_ip_missing(tables, route):
+            return tables
+        self._record_virtual_ip_use(tables)
         if route.address or route.node:
             return tables
-        if is_name and not route.network:
+        if needs_lookup and not route.network:
             raise RequestFailed(UNKNOWN_HOST, f"{node} doesn't know the name {to.name}")
         if route.balancer:
             raise RequestFailed(REFUSED, f"{node} knows no task behind {route.balancer}")
         raise RequestFailed(REFUSED, f"{to.name} doesn't publish this port")
+
+    def _record_virtual_ip_use(self, tables: NodeNetworks) -> None:
+        if is_through_virtual_ip(tables, self._route):
+            self._servers.virtual_ip_uses[self._virtual_ip_key] = self._env.now
+
+    def _wait_for_virtual_ip(self, tables: NodeNetworks) -> Script:
+        """Wait after a SYN to a missing virtual IP; return if the address then responds to ARP.
+
+        While the caller's ARP entry lasts, the SYN is lost. That connection doesn't recover when
+        the address returns, as recorded in `results/mesh.md`.
+
+        Raises:
+            RequestFailed: The ARP entry has expired, and ARP got no response.
+        """
+        route = self._route
+        if not route.node:  # Otherwise, the loss of the earlier SYNs is the better explanation.
+            self._record_failure_cause(f"{self.spec.node} knows no task behind {route.balancer}")
+        used = self._servers.virtual_ip_uses.get(self._virtual_ip_key)
+        if used is not None and (expiry := used + VIRTUAL_IP_ARP_LIFETIME) > self._env.now:
+            yield min(expiry, self.deadline) - self._env.now
+            if not is_virtual_ip_missing(tables, route):
+                yield None
+        for _ in range(ARP_ATTEMPTS):
+            yield ARP_INTERVAL
+            if not is_virtual_ip_missing(tables, route):
+                return
+        raise RequestFailed(NO_ROUTE, self._cause, self._culprit)
 
     def _resolve_destination_node(self, tables: NodeNetworks) -> Script:
         """Resolve the route's address to a node, as ARP does.
@@ -579,6 +635,8 @@ class Exchange:
         IPVS has then forgotten the connection, so the entry node answers with a reset, as recorded
         in `results/mesh.md`.
         """
+        if is_virtual_ip_missing(path.tables, path.route):
+            return
         is_entry_up = not find_entry_failure_cause(self._world.hosts[self.spec.node])
         if is_entry_up and is_backend_removed(path.tables, path.route):
             self._drop_connection("the load balancer has removed the task")
@@ -646,6 +704,10 @@ class Exchange:
     @property
     def _pool_key(self) -> tuple[str, str]:
         return self.spec.to.name, self.spec.node
+
+    @property
+    def _virtual_ip_key(self) -> tuple[str, str, str]:
+        return self.spec.node, self._route.network, self._route.balancer
 
     def _find_node_without_power(self) -> Culprit | None:
         """Return the end of the route that is off, which takes precedence over other obstacles."""

@@ -95,6 +95,23 @@ def is_backend_removed(tables: NodeNetworks, route: Route) -> bool:
     return bool(route.balancer) and not tables.discovery.endpoints_at(route.network, route.address)
 
 
+def is_through_virtual_ip(tables: NodeNetworks, route: Route) -> bool:
+    """Return True if a route's load balancer is a virtual IP, and not a published port."""
+    return bool(route.balancer) and route.network != tables.discovery.ingress
+
+
+def is_virtual_ip_missing(tables: NodeNetworks, route: Route) -> bool:
+    """Return True if a route leads through a virtual IP that the entry node doesn't have.
+
+    A node removes the address together with the last task that it knows behind it. Nothing responds
+    then, not even with a reset. Source: libnetwork service_linux.go (rmLBBackend).
+    """
+    return (
+        is_through_virtual_ip(tables, route)
+        and (route.network, route.balancer) not in tables.discovery.virtual_ips
+    )
+
+
 def _is_virtual_address(discovery: ServiceDiscovery, network: str, address: str) -> bool:
     """Return True if the address is a service's virtual IP rather than a container's IP."""
     return not (discovery.reverse(network, address) or discovery.endpoints_at(network, address))

@@ -29,7 +29,6 @@ from simswarm.worlds.sim.distributions import Draws, sampler
 from simswarm.worlds.sim.machine.containers import LOST, Container
 from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from simswarm.worlds.sim.traffic.applications import Call, Directory
-from simswarm.worlds.sim.traffic.arp import ArpCache, SharedArpCache
 from simswarm.worlds.sim.traffic.exchange import (
     Connection,
     ConnectionPool,
@@ -48,7 +47,7 @@ from simswarm.worlds.sim.traffic.requests import (
     Route,
 )
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
-from simswarm.worlds.sim.traffic.tcp import Path, get_routing_tables
+from simswarm.worlds.sim.traffic.tcp import ArpCache, Path, get_routing_tables
 from simswarm.worlds.sim.world import SimulatedWorld
 
 MAX_OPEN_EXCHANGES = 50_000
@@ -76,10 +75,9 @@ class Servers:
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
-        self._arp_caches: defaultdict[tuple[str, str], SharedArpCache] = defaultdict(SharedArpCache)
-        """By node and network."""
-        self.arp_borrowers: set[str] = set()
-        """The services of which a task has responded only through another container's ARP entry."""
+        self.virtual_ip_uses: dict[tuple[str, str, str], Instant] = {}
+        """The time at which each virtual IP last accepted a packet, by node, network and address.
+        """
         self._tables: dict[str, NodeNetworks] = {}
         """The last known routing tables of each node."""
 
@@ -108,12 +106,8 @@ class Servers:
         """Create and register the server of a starting container."""
         server = Server(self, node, container, self._entropy.fork(container.config.task))
         self._by_service[server.service][server] = None
-        on_borrow = partial(self.arp_borrowers.add, server.service)
         for network, address in server.addresses.items():
             self._by_address[node, network, address] = server
-            shared = self._arp_caches[node, network]
-            shared.containers += 1
-            server.arp_caches[network] = ArpCache(shared, on_borrow)
         self.get_forwarding_tables(node)
         return server
 
@@ -123,10 +117,6 @@ class Servers:
         for network, address in server.addresses.items():
             if self._by_address.get((server.node, network, address)) is server:
                 del self._by_address[server.node, network, address]
-            cache = self._arp_caches[server.node, network]
-            cache.containers -= 1
-            if not cache.containers:
-                del self._arp_caches[server.node, network]
 
     def find(self, task: str) -> Server | None:
         """Return the newest server of a task, given as a service and a slot, node or task id."""
@@ -154,7 +144,7 @@ class Servers:
     def get_arp_cache(self, route: Route) -> ArpCache:
         """Return the ARP cache of the container at the end of a route; empty if there is none."""
         server = self._by_address.get((route.node, route.network, route.address))
-        return ArpCache() if server is None else server.arp_caches[route.network]
+        return set() if server is None else server.arp_caches[route.network]
 
     def is_in_use(self, route: Route) -> bool:
         """Return True if the route's IP address is assigned to a container on any node."""
@@ -293,8 +283,8 @@ class Server:
             if attachment.addresses
         }
         """The task's IP address on each network, by network id."""
-        self.arp_caches: dict[str, ArpCache] = {}
-        """By network id; `Servers.start` creates them."""
+        self.arp_caches: dict[str, ArpCache] = {network: set() for network in self.addresses}
+        """By network id."""
         aliases = [alias for attachment in attachments for alias in attachment.aliases]
         self.names = frozenset(name.lower() for name in (config.service, *aliases))
         self._networks = tuple(

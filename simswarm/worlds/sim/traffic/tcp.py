@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from math import sqrt
+from typing import TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.node.networks import NodeNetworks
@@ -21,15 +22,17 @@ from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
-from simswarm.worlds.sim.traffic.arp import ArpCache
 from simswarm.worlds.sim.traffic.requests import Route
-from simswarm.worlds.sim.traffic.routing import find_node_by_address
+from simswarm.worlds.sim.traffic.routing import find_node_by_address, is_virtual_ip_missing
 from simswarm.worlds.sim.world import SimulatedWorld
 
 INITIAL_WINDOW = 10
 """TCP's initial congestion window, in packets."""
 HEADER_BYTES = 40 + 50
 """The headers of TCP and IP, and those that VXLAN adds."""
+
+ArpCache: TypeAlias = set[str]
+"""The addresses of the callers that a container has resolved. Simplified: they never expire."""
 
 
 def generate_backoff_timeouts(first: Duration) -> Iterator[Duration]:
@@ -103,6 +106,8 @@ class Path:
         is_remote = route.node != entry and self.tables.is_attached_to(route.network)
         if is_remote and not find_node_by_address(entry, self.tables, route.network, route.address):
             return f"{entry} no longer knows the node of {route.address}"
+        if is_virtual_ip_missing(self.tables, route):
+            return f"{entry} knows no task behind {route.balancer}"
         return _find_link_loss_cause(self._forward)
 
     def find_backward_loss_cause(self, packet_size: int = 0) -> str:
@@ -152,16 +157,11 @@ class Path:
         # Without dockerd the kernel keeps the entries that it has.
         if not addresses or tables is None:
             return ""
-        missing = []
         for address in addresses:
             node = find_node_by_address(target, tables, network, address)
-            if node == entry:
-                self._arp_cache.add(addresses)
+            if node == entry or (not node and address in self._arp_cache):
+                self._arp_cache.update(addresses)
                 return ""
-            if not node:
-                missing.append(address)
-        if self._arp_cache.try_resolve(missing, addresses):
-            return ""
         return f"{target} doesn't know the way back to {entry}"
 
     def draw_forward_delay(self) -> Duration:
