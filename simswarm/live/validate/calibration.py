@@ -3,7 +3,8 @@
 A span of `spans.py` includes Swarm's own overhead, such as delivering an assignment to the node, or
 the 2 s between the removal of a task's DNS record and its SIGTERM. The simulation adds that
 overhead too. It is therefore measured in a simulated run whose containers take no time, and
-subtracted.
+subtracted. The simulation also makes containers wait for their turn to start, so only the starts
+that found their engine idle are used.
 
 Invariant: durations that a stub only emulated never count as measurements.
 """
@@ -45,7 +46,7 @@ from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 MIN_SAMPLES = 20
-"""The minimum sample size; fewer samples miss slow cases such as concurrent starts."""
+"""The minimum sample size; fewer samples miss slow cases such as a busy disk."""
 PROGRAM_QUANTITIES: tuple[Quantity, ...] = ("listen", "healthy", "stop")
 """The measured durations that depend on the program inside an image."""
 BASELINE_SEEDS = range(1, 4)
@@ -87,13 +88,17 @@ class _MeasuredImage(NamedTuple):
     """The durations measured in a baseline simulation where container operations take no time."""
 
     def of(self, quantity: Quantity) -> list[Span]:
-        return prefer_timeline_spans(span for span in self.spans if span.quantity == quantity)
+        return prefer_timeline_spans(
+            span for span in self.spans if span.quantity == quantity and not span.was_queued
+        )
 
     def get_swarm_overhead(self, span: Span) -> float | None:
         """Return Swarm's own overhead in a measured duration, or None if there is no baseline."""
         key = span.quantity, span.service
-        alike = [base.seconds for base in self.baseline if (base.quantity, base.service) == key]
-        return median(alike) if alike else None
+        alike = [base for base in self.baseline if (base.quantity, base.service) == key]
+        # A replacement waits for the managers' permission to start, but a first task doesn't.
+        alike = [base for base in alike if base.is_setup == span.is_setup] or alike
+        return median(base.seconds for base in alike) if alike else None
 
     def path(self, key: str) -> str:
         return f'images["{self.entry}"].{key}'
@@ -125,6 +130,11 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
             *_calibrate_health(image),
             *_calibrate_sigterm(image),
         )
+        if not image.of("start") and any(span.was_queued for span in own):
+            notes.append(
+                f"the start of {name} wasn't measured, because its engine was always starting "
+                "other containers too; add an event that updates its service"
+            )
         if any(image.get_swarm_overhead(span) is None for span in image.of("healthy")):
             notes.append(f"{name} has a built-in health check; add it to the stack file too")
     if stubbed := sorted({image for run in runs for image in run.stub_images}):

@@ -15,14 +15,16 @@ if a fault, or a change of the leader or of the node's state, may have delayed t
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import dataclass, replace
+from typing import Literal, TypeAlias
 
 from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.trace import TraceRecord
 
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
+Milestones: TypeAlias = dict[str, TraceRecord]
+"""The first record of each milestone of a task, such as `assigned` or `start`."""
 KILLED = 137
 _CLUSTER_WIDE_KINDS = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
 _PER_NODE_KINDS = frozenset({"process.crash", "process.restart", "process.pause", "process.resume"})
@@ -53,6 +55,8 @@ class Span:
     """The node that booted; empty for other quantities."""
     is_setup: bool = False
     """True if a container's span began before t = 0."""
+    was_queued: bool = False
+    """True for a start that began while the same engine was starting another container."""
 
 
 def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
@@ -68,16 +72,17 @@ def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
 def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
     """Return all durations measured in a trace, given its records in chronological order."""
     seen = [record for record in records if record.kind in KINDS]
-    by_task: dict[str, list[TraceRecord]] = {}
-    for record in seen:
-        if record.get("task", None):
-            by_task.setdefault(record.get("task"), []).append(record)
+    by_task: dict[str, Milestones] = {}
+    for moment, record in _find_task_milestones(seen):
+        if task := record.get("task", None):
+            by_task.setdefault(task, {}).setdefault(moment, record)
     disruptions = list(_find_delivery_disruptions(seen))
     events = [record.t for record in seen if record.kind == "event"]
+    queued = _find_queued_starts(seen, by_task)
     of_tasks = (
-        span
-        for own in by_task.values()
-        for span in _measure_task_durations(own, disruptions, events)
+        replace(span, was_queued=span.quantity == "start" and task in queued)
+        for task, first in by_task.items()
+        for span in _measure_task_durations(first, disruptions, events)
     )
     return (*of_tasks, *_measure_node_boot_times(seen))
 
@@ -112,7 +117,34 @@ def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str,
                 yield "listen", record
 
 
-def _has_exited_by_itself(first: Mapping[str, TraceRecord], events: list[float]) -> bool:
+def _get_milestone_before_start(first: Milestones) -> str:
+    """Return the later of a container's creation and the managers' permission to start it."""
+    allowed = first.get("running", first["create"])
+    return "running" if allowed.t > first["create"].t else "create"
+
+
+def _find_queued_starts(
+    records: Iterable[TraceRecord], by_task: Mapping[str, Milestones]
+) -> set[str]:
+    """Return the tasks whose start began before an earlier start on their node had ended.
+
+    Of the starts that begin at the same time, the first in the trace finds the engine idle.
+    """
+    queued = set()
+    busy_until: dict[str, float] = {}
+    for record in records:
+        first = by_task.get(record.get("task", ""), {})
+        has_started = "create" in first and "start" in first
+        if has_started and record is first[_get_milestone_before_start(first)]:
+            started = first["start"]
+            idle_from = busy_until.get(started.node, record.t)
+            if record.t < idle_from:
+                queued.add(record.get("task"))
+            busy_until[started.node] = max(idle_from, started.t)
+    return queued
+
+
+def _has_exited_by_itself(first: Milestones, events: list[float]) -> bool:
     """Return True if a container has ended, and neither Swarm nor an event may have ended it."""
     if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
         return False
@@ -123,20 +155,15 @@ def _has_exited_by_itself(first: Mapping[str, TraceRecord], events: list[float])
 
 
 def _measure_task_durations(
-    records: list[TraceRecord], disruptions: list[tuple[float, str]], events: list[float]
+    first: Milestones, disruptions: list[tuple[float, str]], events: list[float]
 ) -> Iterator[Span]:
-    first: dict[str, TraceRecord] = {}
-    for moment, record in _find_task_milestones(records):
-        first.setdefault(moment, record)
     if "create" not in first or "assigned" not in first:
         return
     task = first["assigned"]
     node = first["create"].node
-    allowed = first.get("running", first["create"])
-    start_begins = "running" if allowed.t > first["create"].t else "create"
     limits: tuple[tuple[Quantity, str, str], ...] = (
         ("create", "assigned", "create"),
-        ("start", start_begins, "start"),
+        ("start", _get_milestone_before_start(first), "start"),
         ("listen", "start", "listen"),
         ("healthy", "start", "healthy"),
         ("stop", "told to stop", "die"),

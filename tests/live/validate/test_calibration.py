@@ -6,6 +6,8 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 import simswarm
 from simswarm.cli.app import run
@@ -109,7 +111,44 @@ def test_containers_from_before_the_timeline_count_only_without_others(tmp_path,
     )
     real = saved(posing(text=text), tmp_path / "a.swrun")
     changes = calibrate(load_scenario(text), [real]).changes
-    assert [change.samples for change in changes if change.path.endswith(".start")] == [samples]
+    assert [change.samples for change in changes if change.path.endswith(".create")] == [samples]
+
+
+@pytest.mark.slow
+@given(
+    start=st.integers(100, 8000),
+    workers=st.integers(0, 2),
+    replicas=st.integers(1, 8),
+    event=st.sampled_from(["scale: {web: 20}", "update: {service: web, force: true}", "note: x"]),
+)
+@example(start=500, workers=0, replicas=1, event="scale: {web: 31}")
+@example(start=4000, workers=1, replicas=8, event="crash: w1")
+@settings(max_examples=8, deadline=None, derandomize=True)
+def test_the_start_of_a_burst_is_found_without_the_wait_for_the_engine(
+    tmp_path_factory, start, workers, replicas, event
+):
+    deploy = f"{{replicas: {replicas}, update_config: {{parallelism: 0}}}}"
+    text = (
+        f"simswarm: 1\nbegin: converged\ncluster: {{managers: 1, workers: {workers}}}\n"
+        f"stack: {{services: {{web: {{image: '{IMAGE}', deploy: {deploy}}}}}}}\n"
+        f"events: [{{at: 2s, {event}}}]\n"
+    )
+    path = f"{OF_IMAGE}.start"
+    bundle = tmp_path_factory.mktemp("burst") / "a.swrun"
+    real = saved(posing(settings={path: f"{start}ms"}, text=text), bundle)
+    found = {change.path: change.after for change in calibrate(load_scenario(text), [real]).changes}
+    assert limits(found[path]) == pytest.approx(limits(f"{start}ms"), abs=0.02e9)
+
+
+@pytest.mark.slow
+def test_an_image_that_always_waited_for_another_keeps_its_start(tmp_path):
+    text = (
+        "simswarm: 1\nbegin: converged\ncluster: {managers: 1, workers: 0}\n"
+        "stack: {services: {a: {image: 'a:1'}, b: {image: 'b:1'}}}\n"
+    )
+    found = calibrate(load_scenario(text), [saved(posing(text=text), tmp_path / "a.swrun")])
+    assert [change.after for change in found.changes if change.path.endswith(".start")] == ["500ms"]
+    assert sum("wasn't measured" in note for note in found.notes) == 1
 
 
 def test_a_lost_run_gives_nothing(tmp_path):
