@@ -121,6 +121,7 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.fidelity --seeds 100
 	$(BIN)/python -m tools.servers --seeds 20
 	$(BIN)/python -m tools.mesh --seeds 10
+	$(BIN)/python -m tools.validation
 	for paper in "swim --trials 125" "lifeguard -D 16384 --seconds 48" demers raft refloated networkdb; do \
 	  $(BIN)/python -m tools.papers $$paper --fresh --out results/papers || exit; \
 	done
