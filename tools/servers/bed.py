@@ -23,6 +23,8 @@ from typing import Any
 
 BRIDGE = "lab0"
 GATEWAY = "198.18.0.1"
+MAC_PREFIX = "02:00:00:00:00"
+"""The start of all MAC addresses. They are fixed, so that ARP entries stay valid after a boot."""
 API = "/v1.41"
 
 
@@ -38,6 +40,7 @@ class Host:
     def __init__(self, folder: Path, number: int) -> None:
         self.name = f"node-{number}"
         self.address = f"198.18.0.{10 + number}"
+        self.bridge_port = f"{BRIDGE}p{number}"
         self._folder = folder / self.name
         self._socket = self._folder / "docker.sock"
         self.url = f"unix://{self._socket}"
@@ -46,10 +49,11 @@ class Host:
 
     def wire(self) -> None:
         """Create the host's network and connect it to the bridge."""
-        space, veth = f"lab{self._number}", f"lab0p{self._number}"
+        space, veth = f"lab{self._number}", self.bridge_port
         if not Path(f"/run/netns/{space}").exists():
             run(f"ip netns add {space}")
-            run(f"ip link add {veth} type veth peer name eth0 netns {space}")
+            mac = f"{MAC_PREFIX}:{self._number:02x}"
+            run(f"ip link add {veth} type veth peer name eth0 address {mac} netns {space}")
             run(f"ip -n {space} addr add {self.address}/24 dev eth0")
             run(f"ip -n {space} link set eth0 up && ip -n {space} link set lo up")
             run(f"ip -n {space} route add default via {GATEWAY}")
@@ -57,11 +61,11 @@ class Host:
 
     def unplug(self) -> None:
         """Disconnect the host from the bridge."""
-        run(f"ip link set lab0p{self._number} nomaster")
+        run(f"ip link set {self.bridge_port} nomaster")
 
     def unwire(self) -> None:
         """Remove the host's network, if it exists."""
-        run(f"ip link del lab0p{self._number}; ip netns del lab{self._number}", check=False)
+        run(f"ip link del {self.bridge_port}; ip netns del lab{self._number}", check=False)
 
     def boot(self) -> None:
         """Start the engine with the data in its directory."""
@@ -160,7 +164,7 @@ class TestBed:
 
     def up(self, images: Path | None = None) -> None:
         """Start the engines, and load an archive of images if one is given."""
-        run(f"ip link add {BRIDGE} type bridge", check=False)
+        run(f"ip link add {BRIDGE} address {MAC_PREFIX}:ff type bridge", check=False)
         run(f"ip addr replace {GATEWAY}/24 dev {BRIDGE} && ip link set {BRIDGE} up")
         passes = f"FORWARD -i {BRIDGE} -o {BRIDGE} -j ACCEPT"
         run(f"iptables -C {passes} || iptables -I {passes}")

@@ -10,16 +10,16 @@ import contextlib
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 HERE = Path(__file__).parent
 IMAGE = "simswarm-stock-kernel"
 BOOT_SECONDS = 1200
 # With random addresses, QEMU would translate a program's code again for each of its processes.
+_COMMON_KERNEL_OPTIONS = "console=ttyS0 quiet mitigations=off norandmaps"
 _KERNEL_OPTIONS = (
-    "root=/dev/vda rw console=ttyS0 quiet mitigations=off norandmaps systemd.service_watchdogs=0 "
-    f"systemd.default_timeout_start_sec={BOOT_SECONDS}"
+    f"root=/dev/vda rw systemd.service_watchdogs=0 systemd.default_timeout_start_sec={BOOT_SECONDS}"
 )
 _MAKE_DISK = """
 tar -c --one-file-system --exclude=./.dockerenv -C / . | tar -x -C /tree
@@ -51,6 +51,32 @@ def build_disk(folder: Path, image: str) -> None:
 
 
 @contextlib.contextmanager
+def emulate(
+    folder: Path, qemu_options: Sequence[str], kernel_options: str
+) -> Iterator[subprocess.Popen[bytes]]:
+    """Run QEMU on a directory's `disk.img`, `kernel` and `initrd`, with its output piped."""
+    command = [
+        *("qemu-system-x86_64", "-m", "4G", "-display", "none"),
+        *("-kernel", f"{folder}/kernel", "-initrd", f"{folder}/initrd"),
+        *("-append", f"{_COMMON_KERNEL_OPTIONS} {kernel_options}"),
+        *("-drive", f"file={folder}/disk.img,format=raw,if=virtio,cache=unsafe"),
+        *("-serial", f"file:{folder}/console.log"),
+        *qemu_options,
+    ]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as qemu:
+        try:
+            yield qemu
+        finally:
+            qemu.kill()
+
+
+def read_console(folder: Path) -> str:
+    """Return the last output on the console of the machine in a directory."""
+    console = folder / "console.log"
+    return console.read_text(errors="replace")[-5000:] if console.exists() else ""
+
+
+@contextlib.contextmanager
 def booted(folder: Path) -> Iterator[str]:
     """Boot the disk in a directory, and yield its engine's `DOCKER_HOST`.
 
@@ -59,28 +85,20 @@ def booted(folder: Path) -> Iterator[str]:
     """
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    url, console = f"tcp://127.0.0.1:{port}", folder / "console.log"
+    url = f"tcp://127.0.0.1:{port}"
     forward = f"hostfwd=tcp:127.0.0.1:{port}-10.0.2.15:2375"
-    command = [
-        *("qemu-system-x86_64", "-cpu", "max", "-smp", "2", "-m", "4G", "-display", "none"),
-        *("-accel", "tcg,thread=multi,tb-size=2048"),
-        *("-kernel", f"{folder}/kernel", "-initrd", f"{folder}/initrd"),
-        *("-append", _KERNEL_OPTIONS),
-        *("-drive", f"file={folder}/disk.img,format=raw,if=virtio,cache=unsafe"),
+    options = [
+        *("-cpu", "max", "-smp", "2", "-accel", "tcg,thread=multi,tb-size=2048"),
         *("-nic", f"user,model=virtio-net-pci,restrict=on,{forward}"),
-        *("-serial", f"file:{console}"),
     ]
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL) as qemu:
-        try:
-            limit = time.monotonic() + BOOT_SECONDS
-            while not _answers(url):
-                if qemu.poll() is not None or time.monotonic() > limit:
-                    tail = console.read_text(errors="replace")[-2000:] if console.exists() else ""
-                    raise RuntimeError(f"the virtual machine's engine doesn't respond\n{tail}")
-                time.sleep(2)
-            yield url
-        finally:
-            qemu.kill()
+    with emulate(folder, options, _KERNEL_OPTIONS) as qemu:
+        limit = time.monotonic() + BOOT_SECONDS
+        while not _answers(url):
+            if qemu.poll() is not None or time.monotonic() > limit:
+                console = read_console(folder)
+                raise RuntimeError(f"the virtual machine's engine doesn't respond\n{console}")
+            time.sleep(2)
+        yield url
 
 
 def _answers(url: str) -> bool:
