@@ -1,8 +1,9 @@
-"""Compares the recordings of Docker's routing mesh with simulated runs; writes `mesh.md`.
+"""Compares recordings of Docker's routing mesh and virtual IPs with the model; writes `mesh.md`.
 
     python -m tools.mesh [--seeds 20] [--out results]
 
-`python -m tools.mesh.record` records again. Every difference must have its reason in `REASONS`.
+`python -m tools.mesh.record` records again. Every difference must have its reason in `REASONS`,
+here or in `calls/reasons.py`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import argparse
 from pathlib import Path
 
 from tools.mesh import cases, facts
+from tools.mesh.calls.page import build_part
 from tools.mesh.cases import CASES, Case, load
 from tools.mesh.facts import Row, compare, shown
 from tools.mesh.simulate import simulate
@@ -47,12 +49,17 @@ REASONS: dict[tuple[str, str], str] = {
 }
 """Case and fact → the reason why it may differ."""
 
-HEAD = """# The routing mesh: simswarm compared with Docker
+HEAD = """# The routing mesh and virtual IPs: simswarm compared with Docker
 
 {origin}.
 
+The [first part](#failed-requests-on-engine-28) counts failed requests in partitions, crashes and updates. The [second part](#the-stages-of-a-task-on-engine-2010) compares how the routing mesh treats each stage of a task.
+
+{counts}
+## The stages of a task on Engine 20.10
+
 A manager and two workers of Docker's own swarm ({software}) ran in network namespaces of an emulated machine.
-Emulation is slow, so this page compares **which requests fail and how**, not how long anything takes.
+Emulation is slow, so this part compares **which requests fail and how**, not how long anything takes.
 
 - The server is BusyBox's httpd, on the workers. It listens {cases.LISTEN} s after its start. It ignores SIGTERM and is killed {cases.GRACE} s later, so it answers whatever still reaches it.
 - *Quick* requests enter at the manager and at the first worker. *Slow* ones enter at the manager.
@@ -62,8 +69,6 @@ Emulation is slow, so this page compares **which requests fail and how**, not ho
   Requests within {facts.MARGIN} s of an event belong to no phase, and phases with fewer than {facts.ENOUGH_REQUESTS} recorded requests are left out. Shares agree within {points:.0f} percentage points.
 - In the other rows, the same values must occur on both sides. `added`, `disabled` (weight 0) and `removed` are changes of an entry node's IPVS table; `before it` means by more than {facts.MARGIN} s.
 - `closed`: the connection ended before the response. `late`: after more than {facts.LATE} s, so a client with a short timeout would have given up.
-
-**Not recorded:** persistent connections, virtual IPs, partitions, the crash of an entry node, and other versions of Docker.
 """  # noqa: E501
 
 
@@ -91,7 +96,7 @@ def section(name: str, rows: list[Row]) -> str:
     runs = load(name).runs
     slow = f"Slow requests take {CASES[name].slow.takes} s."
     size = f"Recorded runs: {len(runs)}, with {sum(len(run.requests) for run in runs):,} requests."
-    lines = [f"## {name}", "", f"{description(CASES[name])} {slow} {size}", ""]
+    lines = [f"### {name}", "", f"{description(CASES[name])} {slow} {size}", ""]
     lines += ["| fact | real | of | simulated | agrees |", "|---|---|---|---|---|"]
     for row in rows:
         cells = (row.fact, shown(row.real), str(row.real.total()), shown(row.simulated))
@@ -109,6 +114,7 @@ def main() -> None:
     head = HEAD.format(
         origin=written_by(f"python -m tools.mesh --seeds {chosen.seeds}"),
         software="; ".join(sorted({load(name).software for name in CASES})),
+        counts=build_part(chosen.seeds),
         cases=cases,
         facts=facts,
         points=100 * facts.CLOSE_SHARE,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import gzip
 from pathlib import Path
-from typing import Literal
+from typing import Generic, Literal, TypeVar
 
 import msgspec
 
@@ -105,20 +105,27 @@ class Run(msgspec.Struct, frozen=True):
     events: tuple[Event, ...]
 
 
-class Recording(msgspec.Struct, frozen=True):
+RunT = TypeVar("RunT")
+
+
+class Recording(msgspec.Struct, Generic[RunT], frozen=True):
     """The real runs of a case."""
 
     software: str
-    runs: tuple[Run, ...]
+    runs: tuple[RunT, ...]
 
 
-def load(name: str, folder: Path = RECORDINGS) -> Recording:
+def read_json(name: str) -> bytes:
+    """Read the recording of a case without decoding it."""
+    return gzip.decompress((RECORDINGS / f"{name}.json.gz").read_bytes())
+
+
+def load(name: str) -> Recording[Run]:
     """Read the recording of a case."""
-    text = gzip.decompress((folder / f"{name}.json.gz").read_bytes())
-    return msgspec.json.decode(text, type=Recording)
+    return msgspec.json.decode(read_json(name), type=Recording[Run])
 
 
-def save(name: str, recording: Recording, folder: Path = RECORDINGS) -> None:
+def save(name: str, recording: Recording[RunT], folder: Path = RECORDINGS) -> None:
     """Write the recording of a case."""
     packed = gzip.compress(msgspec.json.encode(recording), mtime=0)
     (folder / f"{name}.json.gz").write_bytes(packed)

@@ -6,6 +6,7 @@ import asyncio
 import errno
 import time
 from contextlib import closing
+from pathlib import Path
 
 from tools.mesh.cases import PORT, Flow, Outcome, Request
 
@@ -27,17 +28,28 @@ async def send(flow: Flow, address: str) -> Request:
         async with asyncio.timeout(flow.timeout):
             task = await _get(address, f"/cgi-bin/slow?{flow.takes}" if flow.takes else "/task")
         outcome = "answered" if task else "closed"
-    except ConnectionRefusedError:
-        outcome = "refused"
-    except ConnectionError:
-        outcome = "closed"
-    except TimeoutError:
-        outcome = "timed out"
     except OSError as error:
-        if error.errno != errno.EHOSTUNREACH:
-            raise
-        outcome = "no route"
+        outcome = classify_error(error)
     return Request(flow, sent, round(time.time() - sent, 3), outcome, task)
+
+
+def classify_error(error: OSError) -> Outcome:
+    """Return the outcome of a failed request. Raise the error again if it is unexpected."""
+    match error:
+        case ConnectionRefusedError():
+            return "refused"
+        case ConnectionError():
+            return "closed"
+        case TimeoutError():
+            return "timed out"
+        case OSError(errno=errno.EHOSTUNREACH | errno.ENETUNREACH):
+            return "no route"
+    raise error
+
+
+def use_exponential_syn_backoff() -> None:
+    """Repeat a SYN after 1, 3, 7 … s in this network namespace, like the model and Linux < 6.5."""
+    Path("/proc/sys/net/ipv4/tcp_syn_linear_timeouts").write_text("0")
 
 
 async def _get(address: str, path: str) -> str:

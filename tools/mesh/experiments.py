@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from tools.mesh import cases
 from tools.mesh.cases import CASES, CRASHED, NODES, QUICK, Case, Recording, Run
-from tools.mesh.client import send, send_until
+from tools.mesh.client import send, send_until, use_exponential_syn_backoff
 from tools.mesh.observer import PATIENCE, Observer
 from tools.servers.bed import TestBed, run
 
@@ -150,22 +150,30 @@ def _build_image() -> Path:
     return archive
 
 
+def describe_software(bed: TestBed) -> str:
+    """Return the versions of Docker and Linux."""
+    version = bed.hosts["node-1"].ask("/version", PATIENCE)["Version"]
+    return f"Docker {version}, Linux {platform.release()}"
+
+
+def print_run(name: str, software: str, recorded: msgspec.Struct) -> None:
+    """Print a run of a case as the line of JSON that `record.py` reads."""
+    print(msgspec.json.encode((name, Recording(software, (recorded,)))).decode(), flush=True)
+
+
 def main() -> None:
     """Form the swarm, and run the cases. The end of the container removes everything."""
-    # The model repeats a SYN after 1, 3, 7 … s, as Linux did before 6.5.
-    Path("/proc/sys/net/ipv4/tcp_syn_linear_timeouts").write_text("0")
+    use_exponential_syn_backoff()
     run("genl ctrl get name IPVS", check=False)  # The question makes the kernel load the module.
     bed, archive = TestBed(FOLDER, size=len(NODES)), _build_image()
     bed.up()
     for host in bed.hosts.values():
         host.must_run(f"image import {archive} web")
     bed.form()
-    version = bed.hosts["node-1"].ask("/version", PATIENCE)["Version"]
-    software = f"Docker {version}, Linux {platform.release()}"
+    software = describe_software(bed)
     experiments = Experiments(bed)
     for name in sys.argv[1:]:
-        recording = Recording(software, (asyncio.run(experiments.record(CASES[name])),))
-        print(msgspec.json.encode((name, recording)).decode(), flush=True)
+        print_run(name, software, asyncio.run(experiments.record(CASES[name])))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""Compare failed calls to virtual IPs and published ports with recordings of Engine 28."""
