@@ -2,8 +2,8 @@
 
     python -m tools.benchmarks.commands DIRECTORY [--rounds 5] [--only WORD]
 
-The commands read the README's files, or a stack of eight services. The two checkouts take turns,
-in new processes.
+The commands read the README's files, a stack of eight services, or scenarios with traffic. The two
+checkouts take turns, in new processes.
 """
 
 from __future__ import annotations
@@ -27,8 +27,12 @@ COMMANDS = (
     "audit stack.yml --fix fixes.yml -j 1",
     "hunt outage.yaml --set expect=[] --seeds 1..20 -j 1",
     "init eight-services.yml && run scenario.yaml",
+    "run requests",
+    "run proxy",
+    "sweep short-partition.yaml --seeds 10 -j 1",
+    "sweep optional-cache.yaml --seeds 10 -j 1",
 )
-LARGE_STACK = ROOT / "tests/data/first-answers/eight-services.yml"
+DATA_FILES = ("first-answers/eight-services.yml", "short-partition.yaml", "optional-cache.yaml")
 
 
 def measure(command: str, checkout: Path) -> float:
@@ -38,7 +42,8 @@ def measure(command: str, checkout: Path) -> float:
     with TemporaryDirectory() as directory:
         for name, text in re.findall(r"```yaml\n# (\S+)\n(.*?)```", readme, re.DOTALL):
             Path(directory, name).write_text(text, encoding="utf-8")
-        shutil.copy(LARGE_STACK, directory)
+        for name in DATA_FILES:
+            shutil.copy(ROOT / "tests/data" / name, directory)
         for step in command.split(" && "):
             done = subprocess.run(
                 [sys.executable, "-m", "simswarm", *step.split()],
