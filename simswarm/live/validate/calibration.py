@@ -88,9 +88,14 @@ class _MeasuredImage(NamedTuple):
     """The durations measured in a baseline simulation where container operations take no time."""
 
     def of(self, quantity: Quantity) -> list[Span]:
-        return prefer_timeline_spans(
-            span for span in self.spans if span.quantity == quantity and not span.was_queued
-        )
+        """Return the spans from which a quantity is calibrated."""
+        own = [
+            span for span in self.spans if span.quantity == quantity and span.overlap != "queued"
+        ]
+        preferred = set(prefer_timeline_spans(own))
+        # On a real engine, the rest of a burst slows down even its first start. A start that was
+        # alone is therefore worth keeping, even if it was before t = 0.
+        return [span for span in own if span in preferred or span.overlap == "alone"]
 
     def get_swarm_overhead(self, span: Span) -> float | None:
         """Return Swarm's own overhead in a measured duration, or None if there is no baseline."""
@@ -130,7 +135,7 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
             *_calibrate_health(image),
             *_calibrate_sigterm(image),
         )
-        if not image.of("start") and any(span.was_queued for span in own):
+        if not image.of("start") and any(span.overlap == "queued" for span in own):
             notes.append(
                 f"the start of {name} wasn't measured, because its engine was always starting "
                 "other containers too; add an event that updates its service"

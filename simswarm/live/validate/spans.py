@@ -23,6 +23,8 @@ from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.trace import TraceRecord
 
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
+Overlap = Literal["alone", "first", "queued"]
+"""A start had its engine to itself, was the first of a burst, or found the engine busy."""
 Milestones: TypeAlias = dict[str, TraceRecord]
 """The first record of each milestone of a task, such as `assigned` or `start`."""
 KILLED = 137
@@ -55,8 +57,8 @@ class Span:
     """The node that booted; empty for other quantities."""
     is_setup: bool = False
     """True if a container's span began before t = 0."""
-    was_queued: bool = False
-    """True for a start that began while the same engine was starting another container."""
+    overlap: Overlap | None = None
+    """None for all quantities but `start`."""
 
 
 def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
@@ -78,9 +80,9 @@ def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
             by_task.setdefault(task, {}).setdefault(moment, record)
     disruptions = list(_find_delivery_disruptions(seen))
     events = [record.t for record in seen if record.kind == "event"]
-    queued = _find_queued_starts(seen, by_task)
+    overlaps = _classify_starts(seen, by_task)
     of_tasks = (
-        replace(span, was_queued=span.quantity == "start" and task in queued)
+        replace(span, overlap=overlaps[task]) if span.quantity == "start" else span
         for task, first in by_task.items()
         for span in _measure_task_durations(first, disruptions, events)
     )
@@ -123,25 +125,32 @@ def _get_milestone_before_start(first: Milestones) -> str:
     return "running" if allowed.t > first["create"].t else "create"
 
 
-def _find_queued_starts(
+def _classify_starts(
     records: Iterable[TraceRecord], by_task: Mapping[str, Milestones]
-) -> set[str]:
-    """Return the tasks whose start began before an earlier start on their node had ended.
+) -> dict[str, Overlap]:
+    """Return the overlap of each started task's start with the other starts on its node.
 
     Of the starts that begin at the same time, the first in the trace finds the engine idle.
     """
-    queued = set()
+    overlaps: dict[str, Overlap] = {}
+    first_of_burst: dict[str, str] = {}
     busy_until: dict[str, float] = {}
     for record in records:
-        first = by_task.get(record.get("task", ""), {})
+        task = record.get("task", "")
+        first = by_task.get(task, {})
         has_started = "create" in first and "start" in first
-        if has_started and record is first[_get_milestone_before_start(first)]:
-            started = first["start"]
-            idle_from = busy_until.get(started.node, record.t)
-            if record.t < idle_from:
-                queued.add(record.get("task"))
-            busy_until[started.node] = max(idle_from, started.t)
-    return queued
+        if not has_started or record is not first[_get_milestone_before_start(first)]:
+            continue
+        node = first["start"].node
+        idle_from = busy_until.get(node, record.t)
+        if record.t < idle_from:
+            overlaps[first_of_burst[node]] = "first"
+            overlaps[task] = "queued"
+        else:
+            first_of_burst[node] = task
+            overlaps[task] = "alone"
+        busy_until[node] = max(idle_from, first["start"].t)
+    return overlaps
 
 
 def _has_exited_by_itself(first: Milestones, events: list[float]) -> bool:

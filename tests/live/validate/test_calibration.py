@@ -141,6 +141,19 @@ def test_the_start_of_a_burst_is_found_without_the_wait_for_the_engine(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("replicas", "samples"), [(1, 2), (3, 1)])
+def test_a_start_from_before_the_timeline_counts_if_it_was_alone(tmp_path, replicas, samples):
+    text = (
+        f"simswarm: 1\nbegin: converged\ncluster: {{managers: 1, workers: 0}}\n"
+        f"stack: {{services: {{web: {{image: '{IMAGE}', deploy: {{replicas: {replicas}}}}}}}}}\n"
+        "events: [{at: 1s, scale: {web: 9}}]\n"
+    )
+    real = saved(posing(text=text), tmp_path / "a.swrun")
+    changes = calibrate(load_scenario(text), [real]).changes
+    assert [change.samples for change in changes if change.path.endswith(".start")] == [samples]
+
+
+@pytest.mark.slow
 def test_an_image_that_always_waited_for_another_keeps_its_start(tmp_path):
     text = (
         "simswarm: 1\nbegin: converged\ncluster: {managers: 1, workers: 0}\n"
