@@ -1,0 +1,67 @@
+"""The error figures of `results/validation.md`, and the measurements that they come from."""
+
+import re
+from dataclasses import replace
+from math import inf
+
+import msgspec
+import pytest
+
+from tests.live.validate.fabricated import posing, saved
+from tests.paths import ROOT
+from tools.validation.__main__ import find_deviation_from_plan
+from tools.validation.measurements import PUBLISHED, read_measurements
+from tools.validation.page import draw_times, format_page
+from tools.validation.record import add_results
+from tools.validation.scoring import Accuracy, Comparison, compare, compute_accuracy, simulate
+
+TEN_SECONDS = Comparison("drain", "converged", "s", p10=8, median=10, p90=12, real=(8, 12.5, 20))
+
+
+def test_errors_are_distances_from_the_simulated_median_without_a_tolerance():
+    assert compute_accuracy([TEN_SECONDS]) == Accuracy(
+        count=3, inside=1, median_error=2.5, median_relative_error=0.25, max_error=10
+    )
+
+
+def test_a_missing_real_value_counts_as_the_worst_miss():
+    accuracy = compute_accuracy([replace(TEN_SECONDS, real=(10, None, None))])
+    assert (accuracy.count, accuracy.inside, accuracy.median_error) == (3, 1, inf)
+
+
+def test_only_the_complete_series_of_unchanged_scenarios_is_scored():
+    first, *others = read_measurements(PUBLISHED)
+    assert find_deviation_from_plan([first, *others]) is None
+    assert "planned runs" in find_deviation_from_plan(others)
+    assert "planned runs" in find_deviation_from_plan([others[0], *others])
+    edited = msgspec.structs.replace(first, scenario_digest="0")
+    assert "has changed" in find_deviation_from_plan([edited, *others])
+
+
+def test_a_lost_run_is_saved_with_its_reason_and_without_values(tmp_path):
+    attempt = read_measurements(PUBLISHED)[0]
+    run = saved(posing(), tmp_path / "a.swrun")
+    assert add_results(attempt, run).values.keys() == {"noticed", "replaced"}
+    lost = add_results(attempt, replace(run, lost="dockerd exited"))
+    assert (lost.values, lost.problems[0]) == ({}, "noticed: dockerd exited")
+
+
+@pytest.mark.slow
+def test_a_scenario_is_scored_without_docker_and_counts_stay_out_of_the_times():
+    runs = read_measurements(PUBLISHED)
+    comparisons = list(compare("worker-crash", simulate("worker-crash", seeds=5), runs))
+    assert all(0 < quantity.p10 < quantity.p90 < inf for quantity in comparisons)
+    page = format_page(comparisons, runs, "Written by a test")
+    assert "measured 10 times" in page
+    assert all(run.started in page for run in runs)
+    *points, _diagonal = draw_times(comparisons).axes[0].lines
+    assert [tuple(line.get_xdata()) for line in points] == [time.real for time in comparisons[:2]]
+
+
+@pytest.mark.parametrize("quoting", ["README.md", "results/README.md"])
+def test_the_quoted_figures_are_those_of_the_page(quoting):
+    page = PUBLISHED.with_suffix(".md").read_text()
+    seconds, percent = re.search(r"median error is (\S+) s, or (\d+)%", page).groups()
+    inside = re.search(r"real times \((\d+)%\)", page)[1]
+    text = " ".join((ROOT / quoting).read_text(encoding="utf-8").split())
+    assert re.search(rf"{seconds} s \({percent} %\)[^.]* {inside} %", text)
