@@ -67,7 +67,7 @@ def test_calls_fail_after_three_seconds_once_the_arp_entry_has_expired():
     assert errors(done, 2, 45) == {TIMED_OUT}
     late = sent_between(done, 55, 60)
     assert [failure["duration"] for failure in late] == pytest.approx([3] * 10, abs=0.1)
-    assert all("m1 knows no task behind" in failure["cause"] for failure in late)
+    assert {failure["cause"] for failure in late} == {"cache is down"}
 
 
 @pytest.mark.parametrize("connections", ["new", "kept"])

@@ -109,6 +109,8 @@ def is_virtual_ip_missing(tables: NodeNetworks, route: Route) -> bool:
     return (
         is_through_virtual_ip(tables, route)
         and (route.network, route.balancer) not in tables.discovery.virtual_ips
+        # A flow without `from` has no container, so its node can leave the network in mid-request.
+        and tables.is_attached_to(route.network)
     )
 
 
