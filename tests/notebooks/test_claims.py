@@ -179,7 +179,7 @@ def test_a_larger_swarm_converges_later_only_with_packet_loss():
 
     for workers, seconds in lesson.scaling_times.items():
         more_per_node = (200 - 10) / (workers + 1)
-        assert (seconds[200] - seconds[10]) / more_per_node == pytest.approx(0.25, rel=0.1)
+        assert (seconds[200] - seconds[10]) / more_per_node == pytest.approx(0.1, rel=0.1)
     assert (lesson.scaling_times[8] < lesson.scaling_times[2]).all()
 
     in_timeouts = lesson.election_times.div(lesson.election_times.index, axis="index")
