@@ -15,7 +15,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:fe0f6b5f5955085210eb0ba72f5e14944ba719725cf938746b0042e1aba4b01d"
+DIGEST = "sha256:2581fb2376a608cd12a8e9fb98ad7ed96f543bcf1cf1f4245a58cf8afa7a9d18"
 STORY = Path(__file__).with_name("control-plane.txt")
 
 
