@@ -52,7 +52,7 @@ def test_a_scenario_is_scored_without_docker_and_counts_stay_out_of_the_times():
     comparisons = list(compare("worker-crash", simulate("worker-crash", seeds=5), runs))
     assert all(0 < quantity.p10 < quantity.p90 < inf for quantity in comparisons)
     page = format_page(comparisons, runs, "Written by a test")
-    assert "measured 10 times" in page
+    assert "gave 10 measured durations" in page
     assert all(run.started in page for run in runs)
     *points, _diagonal = draw_times(comparisons).axes[0].lines
     assert [tuple(line.get_xdata()) for line in points] == [time.real for time in comparisons[:2]]
