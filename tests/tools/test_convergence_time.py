@@ -27,9 +27,9 @@ def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_conve
 @pytest.mark.slow
 def test_more_replicas_take_longer_to_replace():
     few = Point(3)
-    many = Point(3, replicas=300)
+    many = Point(3, replicas=720)
     samples = measure([few, many], [1])
-    # Four surviving nodes start 25 replacements each, one every 250 ms.
+    # Four surviving nodes start 60 replacements each, one every 100 ms.
     assert samples[few].reached[0] + 3 < samples[many].reached[0]
 
 
