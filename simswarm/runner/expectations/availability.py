@@ -194,6 +194,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def close(self, now: Instant) -> None:
         """End the current downtime, because the window has closed."""
+        if self.check.max_downtime is None:
+            return
         measured = self._own if self._evaluated_flows else self._inferred
         self._was_down_at_close |= measured.since is not None
         for downtime in (self._own, self._inferred, self._unreachable):
@@ -232,9 +234,8 @@ class AvailabilityChecker(AlwaysChecker):
 
     def get_wakeup_times(self) -> tuple[Instant, ...]:
         """Return the wake-up times, including the time at which the downtime exceeds its limit."""
-        since = self._downtime.since
         limit = self.check.max_downtime
-        if since is None or limit is None:
+        if limit is None or (since := self._downtime.since) is None:
             return super().get_wakeup_times()
         return (*super().get_wakeup_times(), since + limit + 1)
 

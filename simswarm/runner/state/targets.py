@@ -65,9 +65,7 @@ class Resolver:
 
     def _resolve_target(self, target: Target) -> Sequence[str]:
         view = self._view
-        managers = view.members
         leader = view.truth.leader
-        leader_first = sorted(managers, key=lambda name: name != leader)
         match target:
             case Named(name) if name in view.nodes:
                 return (name,)
@@ -77,23 +75,27 @@ class Resolver:
             case Group.LEADER:
                 return (leader,) if leader else ()
             case Group.FOLLOWERS:
-                return [name for name in managers if name != leader]
+                return [name for name in view.members if name != leader]
             case Group.MANAGERS:
-                return managers
+                return view.members
             case Group.WORKERS:
+                managers = view.members
                 return [name for name in view.nodes if name not in managers]
             case Group.ALL:
                 return view.nodes
             case Group.MINORITY:
-                return leader_first[: (len(managers) - 1) // 2]
+                return self._list_managers_leader_first()[: (len(view.members) - 1) // 2]
             case Group.MAJORITY:
-                return leader_first[::-1][: len(managers) // 2 + 1]
+                return self._list_managers_leader_first()[::-1][: len(view.members) // 2 + 1]
             case LabelSelector(key, value, equal):
                 return [name for name in view.nodes if self._has_label(name, key, value) == equal]
             case Running(service):
                 return self._find_nodes_running(service)
             case Random(count, of):
                 return self._draw_nodes(count, self._resolve_target(of))
+
+    def _list_managers_leader_first(self) -> list[str]:
+        return sorted(self._view.members, key=lambda name: name != self._view.truth.leader)
 
     def _has_label(self, name: str, key: str, value: str) -> bool:
         facts = self._view.committed.find_node(name)

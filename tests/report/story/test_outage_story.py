@@ -30,6 +30,17 @@ def test_a_run_warns_that_the_target_publishes_no_port(ports, reason):
     assert sum(warning.startswith(expected) for warning in run.result["warnings"]) == 1
 
 
+def test_a_run_warns_about_a_port_that_is_removed_after_other_failures():
+    events = """
+events:
+  - {at: 1s, crash: w1}
+  - {at: 15s, docker: service update --detach --publish-rm 80 web}
+until: 25s
+"""
+    run = simswarm.run(SCENARIO.replace("PORTS", "['80:80']") + events)
+    assert any("'web' publishes no port" in warning for warning in run.result["warnings"])
+
+
 def test_the_end_of_an_outage_names_its_main_cause_unless_that_was_the_first():
     events = """
 events:
