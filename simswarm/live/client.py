@@ -21,6 +21,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import TaskState
 from simswarm.worlds.live.guest.commands import RequestResult, SendRequest
 from simswarm.worlds.live.guest.requests import LONGEST_DELAY, TOO_SLOW
@@ -93,7 +94,7 @@ class LiveClient:
         else:
             outcome = RequestOutcome(error=NO_ENTRY, cause=NO_ENTRY)
             if self.balancer is not None:
-                outcome = outcome._replace(cause=ALL_DROPPED, culprit="balancer")
+                outcome = replace(outcome, cause=ALL_DROPPED, culprit="balancer")
             on_outcome(self._add_failure_details(outcome, request.service))
 
     def probe(
@@ -287,18 +288,18 @@ class LiveClient:
         if not result.error:
             # Only the proxy knows which of a selector's services has responded.
             callee = result.upstream or (request.upstream if self.flow.service is None else "")
-            return outcome._replace(calls=(RequestOutcome(callee=callee),))
+            return replace(outcome, calls=(RequestOutcome(callee=callee),))
         if result.error != SERVER_ERROR:
             cause = "" if self._is_up(entry.node) else f"{entry.node} is down"
-            return self._add_failure_details(outcome._replace(cause=cause), request.service)
+            return self._add_failure_details(replace(outcome, cause=cause), request.service)
         try:
             found = messages.Cause(**json.loads(result.cause))
         except (TypeError, ValueError):
             cause = f"{request.service} responded with status {result.status}"
-            return self._add_failure_details(outcome._replace(cause=cause), request.service)
+            return self._add_failure_details(replace(outcome, cause=cause), request.service)
         cause = found.detail or f"the call of {found.caller} to {found.callee}: {found.error}"
         return self._add_failure_details(
-            outcome._replace(cause=cause, caller=found.caller), found.callee
+            replace(outcome, cause=cause, caller=found.caller), found.callee
         )
 
     def _add_failure_details(self, outcome: RequestOutcome, name: str) -> RequestOutcome:
@@ -307,7 +308,7 @@ class LiveClient:
         if name not in committed.services_by_name:
             name = next(iter(committed.resolve_dns_name(name, None)), name)
         is_down = name in committed.services_by_name and not self.view.truth.serving[name]
-        return outcome._replace(callee=name, is_callee_down=is_down)
+        return replace(outcome, callee=name, is_callee_down=is_down)
 
     def _build_request_head(
         self, request: Request, upstream: Upstream | None, *, is_persistent: bool

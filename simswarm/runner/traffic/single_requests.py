@@ -15,6 +15,7 @@ from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.client import SimulatedClient
@@ -116,7 +117,7 @@ class SingleRequests:
             client.balancer = Balancer(env, request.entropy, checks=None)
             addressed = self._build_request(request.entry, int(action.port))
             request.upstream = self._traffic.find_upstream(addressed.service)
-            addressed = addressed._replace(upstream=request.upstream or "")
+            addressed = replace(addressed, upstream=request.upstream or "")
             client.send(addressed, lambda outcome: self._finish(request, outcome))
 
     def _is_entry_cut_off(self, source: str | None, entry: str) -> bool:
@@ -148,7 +149,7 @@ class SingleRequests:
         return Request(service, "ingress", number, (), entry)
 
     def _finish(self, request: _OpenRequest, outcome: RequestOutcome, caller: str = "") -> None:
-        outcome = outcome._replace(latency=self._world.now - request.sent)
+        outcome = replace(outcome, latency=self._world.now - request.sent)
         forwarding = {}
         if request.upstream is not None and not outcome.error:
             backend = outcome.calls[-1]

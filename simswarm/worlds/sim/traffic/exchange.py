@@ -25,6 +25,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.network.links import ARP_INTERVAL
@@ -552,7 +553,7 @@ class Exchange:
             # The kernel repeats a SYN to the same address, without another DNS lookup.
             to = Address(to.name, previous.network, previous.balancer, is_virtual=True)
         route = find_route(node, tables, to, self._entropy)
-        self._route = route._replace(name=previous.name) if previous.name else route
+        self._route = replace(route, name=previous.name) if previous.name else route
         if is_virtual_ip_missing(tables, route):
             return tables
         self._record_virtual_ip_use(tables)
@@ -603,7 +604,7 @@ class Exchange:
             return
         for _ in range(ARP_ATTEMPTS):
             node = find_node_by_address(entry, tables, route.network, route.address)
-            self._route = route._replace(node=node)
+            self._route = replace(route, node=node)
             if self._is_packet_delivered("" if node else self._explain_missing_node()):
                 return
             yield ARP_INTERVAL

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Literal, NamedTuple, Protocol, TypeAlias
+from typing import Literal, Protocol, TypeAlias
+
+from msgspec.structs import astuple
 
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.values import Value
 
 Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
 Culprit: TypeAlias = Literal["entry_down", "target_down", "ended", "starting", "balancer"]
@@ -33,7 +36,7 @@ ERRORS = (
 """The errors with which a request can fail; conditions may name only these."""
 
 
-class Request(NamedTuple):
+class Request(Value, frozen=True):
     """A request that the client of a traffic flow sends."""
 
     service: str
@@ -58,7 +61,7 @@ class Request(NamedTuple):
         return self.service if is_plain else f"tasks.{self.service}"
 
 
-class Route(NamedTuple):
+class Route(Value, frozen=True):
     """The results of the table lookups with which a node routed a connection.
 
     If a lookup failed, its field and all later fields are empty.
@@ -74,7 +77,7 @@ class Route(NamedTuple):
     """The node that has this address, according to the peer table."""
 
 
-class RequestOutcome(NamedTuple):
+class RequestOutcome(Value, frozen=True):
     """The outcome of a request or of a call. `error` is empty if it succeeded."""
 
     entry: str = ""
@@ -107,7 +110,7 @@ class RequestOutcome(NamedTuple):
     def build_step(self, *, with_calls: bool) -> tuple[object, ...]:
         """Return the values for the execution digest. `culprit` and `image` follow from them."""
         calls = [call.build_step(with_calls=True) for call in self.calls] if with_calls else []
-        return (*self[:-3], calls)
+        return (*astuple(self)[:-3], calls)
 
     @property
     def root_cause_outcome(self) -> RequestOutcome:
@@ -118,7 +121,7 @@ class RequestOutcome(NamedTuple):
         return outcome
 
 
-class BrokenConnection(NamedTuple):
+class BrokenConnection(Value, frozen=True):
     """A report that a client's persistent connection has broken."""
 
     service: str

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.traffic.requests import Route, Via
@@ -70,7 +71,7 @@ def find_route(entry: str, tables: NodeNetworks, to: Destination, entropy: Entro
                 if addresses
                 else Route()
             )
-            return route._replace(name=name)
+            return replace(route, name=name)
         case Address(_, network, address, is_virtual) if is_virtual:
             server = _choose_next_backend(discovery.balancer_of(network, address))
             return Route("", address, network, server)
