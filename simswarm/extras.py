@@ -27,7 +27,6 @@ EXTRAS = {
     "urllib3": "live",
     "dask": "cluster",
     "distributed": "cluster",
-    "pyarrow": "data",
     "starlette": "serve",
     "uvicorn": "serve",
     "bashkit": "play",

@@ -9,7 +9,6 @@ import shlex
 import signal
 import subprocess
 import sys
-from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -654,7 +653,6 @@ def test_a_sweep_loads_no_library_that_it_does_not_use(here):
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
     for module in ("matplotlib", "rich.console"):
         assert f" {module}\n" not in printed
-    assert (here / "o/runs.parquet").exists() == (find_spec("pyarrow") is not None)
 
 
 def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, monkeypatch):
@@ -696,16 +694,6 @@ def test_a_misspelt_trace_kind_is_a_usage_error(cli):
     code, _, err = cli("trace", "last", "--kind", "tsak.*")
     assert code == 2
     assert "--kind: no trace kind matches 'tsak.*'; did you mean 'task.*'?" in err
-
-
-def test_empty_columns_of_a_sweep_have_their_types_in_parquet(cli, here):
-    parquet = pytest.importorskip("pyarrow.parquet")
-    cli("sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o")
-    schema = parquet.read_schema(here / "o/runs.parquet")
-    assert (schema.field("error").type, schema.field("converged.waited").type) == (
-        "string",
-        "double",
-    )
 
 
 @pytest.mark.slow

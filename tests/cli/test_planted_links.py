@@ -77,7 +77,7 @@ def test_a_journal_that_is_a_link_or_a_pipe_is_refused(victim, capsys, name, lin
 
 @pytest.mark.slow
 def test_the_tables_of_a_sweep_replace_links(victim):
-    for name in ("runs.csv", "summary.csv", "runs.parquet", "scenario.lock.yaml"):
+    for name in ("runs.csv", "summary.csv", "scenario.lock.yaml"):
         plant(f"out/{name}", victim)
     assert run(SWEEP) == 0
     assert Path("out/runs.csv").read_text().startswith("cell,")

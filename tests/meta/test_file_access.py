@@ -18,7 +18,7 @@ WRITING_FUNCTIONS = re.compile(
     r"|shutil\.(?!which|get_terminal_size).*|tempfile\.mktemp|logging\..*FileHandler"
     r"|(numpy|np)\.save.*|(sqlite3|shelve|dbm)\..*"
 )
-TAKE_A_FILE = {"savefig": 0, "to_csv": 0, "to_parquet": 0, "write_table": 1, "ZipFile": 0}
+TAKE_A_FILE = {"savefig": 0, "to_csv": 0, "ZipFile": 0}
 """Functions that must get an open file instead of a path, and the position of that argument."""
 TAKE_A_MODE = ("open", "FileIO", "GzipFile")
 

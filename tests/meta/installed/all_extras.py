@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import jupytext
 import nbclient
-import pyarrow.parquet
+import pandas
 from distributed import LocalCluster
 
 SCRIPT = Path(sys.executable).with_name("simswarm")
@@ -34,14 +34,13 @@ def test_the_playground_serves_its_page(monkeypatch):
             server.kill()
 
 
-def test_a_sweep_runs_on_dask_and_writes_parquet():
+def test_a_sweep_runs_on_dask():
     with LocalCluster(
         n_workers=1, threads_per_worker=1, host="127.0.0.1", dashboard_address="127.0.0.1:0"
     ) as cluster:
         executor = f"--executor dask --scheduler {cluster.scheduler_address}"
         run(f"sweep web.yaml --seeds 1..2 --out swept {executor}")
-    (table,) = Path("swept").glob("*.parquet")
-    assert pyarrow.parquet.read_table(table).num_rows == 2
+    assert list(pandas.read_csv("swept/runs.csv")["seed"]) == [1, 2]
 
 
 def test_a_notebook_displays_a_swarm():
