@@ -133,7 +133,7 @@ notebooks: $(VENV)/.test
 # Build a wheel and an sdist in dist/, and check both with the oldest and newest supported Python.
 # Name interpreters that aren't on the PATH: make release PYTHONS=/opt/python/bin/python3.14
 release: $(VENV)/.demo
-	$(PIP) install uv
+	$(PIP) install --require-hashes -r tools/install.lock
 	rm -rf dist
 	$(BIN)/python -m hatchling build
 	$(BIN)/python -m tests.release $(PYTHONS)
@@ -141,7 +141,7 @@ release: $(VENV)/.demo
 # pip doesn't compile a package that it installs as editable.
 define INSTALL_PACKAGE
 $(PIP) install --no-deps --no-build-isolation --editable .
-$(BIN)/python -m compileall -q simswarm
+$(BIN)/python -m compileall -q -j 0 simswarm
 endef
 
 # An earlier attempt may have left an unusable environment, so it is checked every time.
@@ -149,28 +149,29 @@ $(VENV)/.created: always
 	@sh tools/create_venv.sh $(VENV) "$(PYTHON)"
 
 $(VENV)/.demo: $(VENV)/.created requirements.lock pyproject.toml
-	$(PIP) install --require-hashes -r requirements.lock
+	$(BIN)/python -m tools.install requirements.lock
 	$(INSTALL_PACKAGE)
 	touch $@
 
 $(VENV)/.play: $(VENV)/.created requirements-play.lock pyproject.toml
-	$(PIP) install --require-hashes -r requirements-play.lock
+	$(BIN)/python -m tools.install requirements-play.lock
 	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo
 
 $(VENV)/.test: $(VENV)/.created requirements-test.lock pyproject.toml
-	$(PIP) install --require-hashes -r requirements-test.lock
+	$(BIN)/python -m tools.install requirements-test.lock
 	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo $(VENV)/.play
 
 # The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
-	--no-annotate --no-header --no-emit-index-url --quiet pyproject.toml
+	--no-annotate --no-header --no-emit-index-url --quiet
 lock: $(VENV)/.created
-	$(PIP) install uv
-	$(LOCK) --extra build -o requirements.lock
-	$(LOCK) --extra build --extra play -o requirements-play.lock
-	$(LOCK) --extra dev -o requirements-test.lock
+	$(PIP) install --require-hashes -r tools/install.lock
+	$(LOCK) pyproject.toml --extra build -o requirements.lock
+	$(LOCK) pyproject.toml --extra build --extra play -o requirements-play.lock
+	$(LOCK) pyproject.toml --extra dev -o requirements-test.lock
+	echo uv | $(LOCK) - -o tools/install.lock
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis mutants .coverage

@@ -139,9 +139,8 @@ def pythons() -> Iterator[tuple[str, str]]:
         if not (folder / ".ready").exists():
             print(f"setting up Python {version}", flush=True)
             subprocess.run([found, "-m", "venv", str(folder)], check=True)
-            pip = [str(python), "-m", "pip", "--disable-pip-version-check", "--quiet", "install"]
-            lock = str(ROOT / "requirements.lock")
-            subprocess.run([*pip, "--require-hashes", "-r", lock], check=True)
+            install = [python, "-m", "tools.install", "requirements.lock"]
+            subprocess.run(install, cwd=ROOT, check=True)
             (folder / ".ready").touch()
         yield version, str(python)
 

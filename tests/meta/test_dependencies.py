@@ -21,7 +21,8 @@ def test_every_extra_named_in_errors_brings_its_package():
 
 
 @pytest.mark.parametrize(
-    "lock", ["requirements.lock", "requirements-play.lock", "requirements-test.lock"]
+    "lock",
+    ["requirements.lock", "requirements-play.lock", "requirements-test.lock", "tools/install.lock"],
 )
 def test_locks_record_no_download_address(lock):
     lines = (ROOT / lock).read_text().splitlines()
