@@ -131,7 +131,7 @@ notebooks: $(VENV)/.test
 	$(BIN)/python -m tools.notebooks
 
 # Build a wheel and an sdist in dist/, and check both with the oldest and newest supported Python.
-# Name interpreters that aren't on the PATH: make release PYTHONS=/opt/python/bin/python3.14
+# Name interpreters that aren't on the PATH: make release PYTHONS=/opt/python/bin/python3.15
 release: $(VENV)/.demo
 	$(PIP) install --require-hashes -r tools/install.lock
 	rm -rf dist
@@ -163,7 +163,7 @@ $(VENV)/.test: $(VENV)/.created requirements-test.lock pyproject.toml
 	$(INSTALL_PACKAGE)
 	touch $@ $(VENV)/.demo $(VENV)/.play
 
-# The lock files pin versions and hashes for Python 3.11 to 3.14, and contain no index URL.
+# The lock files pin versions and hashes for Python 3.11 to 3.15, and contain no index URL.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
 	--no-annotate --no-header --no-emit-index-url --quiet
 lock: $(VENV)/.created

@@ -51,8 +51,8 @@ from tests.digests import (
     shipped,
 )
 from tests.paths import ROOT
+from tests.pythons import list_tested_versions
 
-VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
 FORKS = 20 if IS_LONG else 4
 """Moments at which each scenario is stopped."""
@@ -130,7 +130,7 @@ def elsewhere(python: str, hash_seed: str, *arguments: str) -> Digests:
 def pythons() -> Iterator[tuple[str, str]]:
     """(version, interpreter with everything installed) of the other Pythons on this machine."""
     mine = f"{sys.version_info.major}.{sys.version_info.minor}"
-    for version in VERSIONS:
+    for version in list_tested_versions():
         found = None if version == mine else _interpreter(version)
         if found is None:
             continue

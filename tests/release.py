@@ -15,24 +15,17 @@ import shutil
 import subprocess
 import sys
 import tarfile
-import tomllib
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 
 from simswarm.swarm.base.model_version import MODEL_VERSION
 from tests.meta.installation import check_commands, check_public_names, check_with_pytest, run
 from tests.paths import ROOT
+from tests.pythons import list_tested_versions
 
 UV = [sys.executable, "-m", "uv", "--quiet"]
 PRINT_VERSION = "import sys; print(*sys.version_info[:2], sep='.')"
 PRINT_DIGEST = "import simswarm; print(simswarm.run('web.yaml', seed=7).digest)"
-
-
-def read_version_range() -> tuple[str, str]:
-    """Return the oldest and the newest version of Python that the classifiers name."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    minors = re.findall(r"Python :: 3\.(\d+)", "\n".join(project["classifiers"]))
-    return f"3.{min(minors, key=int)}", f"3.{max(minors, key=int)}"
 
 
 def find_interpreter(version: str, given: list[str]) -> str | None:
@@ -118,7 +111,8 @@ def main() -> None:
     print("PASS     the sdist has only tracked files, and builds the same wheel", flush=True)
     digests = set()
     skipped = []
-    for version in read_version_range():
+    oldest, *_, newest = list_tested_versions()
+    for version in (oldest, newest):
         python = find_interpreter(version, given)
         if python is None:
             skipped.append(version)

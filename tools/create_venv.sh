@@ -8,9 +8,17 @@ set -eu
 venv=$1
 wanted=${2:-}
 
-# is_supported PYTHON MODULE: the lock files have wheels for this Python, and it has the module.
+# The minor versions of Python 3 with which simswarm is tested.
+oldest=11
+newest=15
+
+# is_supported PYTHON MODULE: this Python is recent enough, and has the module.
 is_supported() {
-  "$1" -c "import sys, $2; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))" 2>/dev/null
+  "$1" -c "import sys, $2; sys.exit(sys.version_info[:2] < (3, $oldest))" 2>/dev/null
+}
+
+is_newer_than_tested() {
+  "$1" -c "import sys; sys.exit(sys.version_info[:2] <= (3, $newest))"
 }
 
 is_usable() {
@@ -20,27 +28,43 @@ is_usable() {
   [ ! -f "$venv/.created" ] || [ "$(cat "$venv/.created")" = "$(pwd -P)" ]
 }
 
-# create PYTHON...: replace the environment, with the first of these interpreters that can.
+# create PYTHON...: replace the environment, with the first tested interpreter or else a newer one.
 create() {
   advice="install one from python.org or with your package manager"
   [ -z "$wanted" ] || advice="choose another PYTHON than $wanted"
+  untested=
   for python; do
-    if is_supported "$python" ensurepip; then
+    if ! is_supported "$python" sys; then
+      continue
+    elif ! is_supported "$python" ensurepip; then
+      advice="install that module (on Debian and Ubuntu, the package ${python##*/}-venv)"
+    elif is_newer_than_tested "$python"; then
+      untested=${untested:-$python}
+    else
       "$python" -m venv --clear "$venv"
       return
-    elif is_supported "$python" sys; then
-      advice="install that module (on Debian and Ubuntu, the package ${python##*/}-venv)"
     fi
   done
-  echo "simswarm needs Python 3.11 to 3.14 with venv: $advice, or use uv as README.md shows." >&2
-  exit 1
+  if [ -z "$untested" ]; then
+    echo "simswarm needs Python 3.$oldest or later with venv: $advice, or use uv as README.md shows." >&2
+    exit 1
+  fi
+  echo "Trying $("$untested" --version); simswarm is tested with 3.$oldest to 3.$newest (to choose one: make PYTHON=python3.$newest)." >&2
+  "$untested" -m venv --clear "$venv"
 }
 
 if ! is_usable; then
   if [ -n "$wanted" ]; then
     create "$wanted"
   else
-    create python3 python3.14 python3.13 python3.12 python3.11
+    # Versioned names, newest first, including those of the next ten releases.
+    set -- python3
+    minor=$((newest + 10))
+    while [ "$minor" -ge "$oldest" ]; do
+      set -- "$@" "python3.$minor"
+      minor=$((minor - 1))
+    done
+    create "$@"
   fi
 fi
 [ -f "$venv/.created" ] || pwd -P >"$venv/.created"

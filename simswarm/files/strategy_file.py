@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import linecache
 import sys
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
 from pathlib import Path
-from types import ModuleType
 
 from simswarm.files.problems import did_you_mean
 from simswarm.files.userfiles import open_file
@@ -56,7 +57,9 @@ def load_strategy(source: str, text: bytes | None = None) -> Strategy:
     else:  # Tracebacks take their lines from this cache.
         lines = text.decode(errors="replace").split("\n")
         linecache.cache[str(path)] = (len(text), None, [f"{line}\n" for line in lines], str(path))
-    module = ModuleType("__strategy__")
+    # Since Python 3.15, a traceback through a module without a loader causes a warning.
+    loader = SourceFileLoader("__strategy__", str(path))
+    module = module_from_spec(ModuleSpec(loader.name, loader))
     module.__file__ = str(path)
     sys.modules[module.__name__] = module  # `dataclass` looks up the module of a new class.
     try:

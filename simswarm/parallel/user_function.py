@@ -183,6 +183,8 @@ class _StablePickler(cloudpickle.Pickler):  # type: ignore[misc]
     def reducer_override(self, value: object) -> Any:
         reduced = super().reducer_override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
+            attributes, _ = reduced[2]
+            attributes.pop("__firstlineno__", None)  # Classes have it since Python 3.13.
             # cloudpickle gives each class a random id among the constructor's arguments.
             return (type, (value.__name__, value.__bases__), *reduced[2:])
         return reduced

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.paths import ROOT
+from tests.pythons import list_tested_versions
 
 SCRIPT = ROOT / "tools" / "create_venv.sh"
 FAKE_PYTHON = """#!/bin/sh
@@ -19,6 +20,7 @@ sys.modules.update(pip=sys, ensurepip=sys); sys.modules['{missing}'] = None; $2"
 esac
 """
 CREATED = Path(".venv/.created")
+TESTED = [int(version.removeprefix("3.")) for version in list_tested_versions()]
 
 
 @pytest.fixture(autouse=True)
@@ -50,8 +52,7 @@ def uses(python):
 @pytest.mark.parametrize(
     ("minor", "missing", "advice"),
     [
-        (9, "nothing", "python.org"),
-        (15, "nothing", "python.org"),
+        (TESTED[0] - 1, "nothing", "python.org"),
         (12, "ensurepip", "python3-venv"),
     ],
 )
@@ -64,6 +65,25 @@ def test_an_unsuitable_python_gets_one_sentence_until_another_is_installed(minor
     install("bin/python3.13", 13)
     assert create().returncode == 0
     assert uses("python3.13")
+
+
+@pytest.mark.parametrize("minor", TESTED)
+def test_a_tested_python_is_preferred_to_a_newer_one(minor):
+    install("bin/python3", TESTED[-1] + 1)
+    install(f"bin/python3.{minor}", minor)
+    assert create().stderr == ""
+    assert uses(f"python3.{minor}")
+
+
+@pytest.mark.parametrize("name", ["python3", f"python3.{TESTED[-1] + 1}"])
+def test_a_newer_python_is_tried_with_one_notice_if_there_is_no_other(name):
+    install(f"bin/{name}", TESTED[-1] + 1)
+    created = create()
+    (notice,) = created.stderr.splitlines()
+    assert created.returncode == 0
+    assert f"tested with 3.{TESTED[0]} to 3.{TESTED[-1]}" in notice
+    assert uses(name)
+    assert create().stderr == ""
 
 
 @pytest.mark.parametrize(("minor", "missing"), [(9, "nothing"), (12, "pip")])

@@ -9,12 +9,13 @@ import tomllib
 from hatchling.builders.sdist import SdistBuilder
 
 from tests.paths import ROOT
-from tests.release import find_interpreter, find_untracked_files, read_version_range
+from tests.pythons import list_tested_versions
+from tests.release import find_interpreter, find_untracked_files
 
 
 def test_the_oldest_checked_python_is_the_oldest_that_can_install_the_package():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    oldest, _ = read_version_range()
+    oldest = list_tested_versions()[0]
     assert project["requires-python"] == f">={oldest}"
 
 
