@@ -100,8 +100,7 @@ def check_replay() -> None:
 
 
 def check_property_tests() -> None:
-    # To rewrite assertions, pytest would recompile every package that has a plugin.
-    run([sys.executable, "-m", "pytest", "--assert=plain", "test_raft.py"])
+    run([sys.executable, "-m", "pytest", "test_raft.py"])
 
 
 def check_plots() -> None:

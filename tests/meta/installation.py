@@ -102,8 +102,7 @@ def check_with_pytest(environment: Path, project: Path, *names: str, **variables
     """Run test files of `installed/` with the environment's pytest."""
     write_files(project)
     tests = [shutil.copy(USER_PROGRAMS / name, project) for name in names]
-    # To rewrite assertions, pytest would recompile every package that has a plugin.
-    command = [environment / "bin/python", "-m", "pytest", "--assert=plain", *tests]
+    command = [environment / "bin/python", "-m", "pytest", *tests]
     run(command, project, **variables)
 
 

@@ -118,6 +118,16 @@ def test_key(swarm): ...
 @pytest.mark.simswarm(raft={"tik": "1s"})
 def test_inner_key(swarm): ...
 """
+IMPORTS = """
+import sys
+
+def test_loaders(swarm):
+    modules = [module for name, module in sys.modules.items() if name.startswith("simswarm.swarm")]
+    assert {type(module.__loader__).__name__ for module in modules} == {"SourceFileLoader"}
+
+def test_values(simswarm_seed):
+    assert simswarm_seed == 2
+"""
 PLAN = Plan(seed=1, members=3, fault_phase=500)
 
 
@@ -395,3 +405,12 @@ def test_a_marker_without_names_is_refused():
 
     with pytest.raises(pytest.UsageError, match="takes only keyword arguments, such as managers=5"):
         marked(Marked())
+
+
+@pytest.mark.slow
+def test_pytest_rewrites_the_assertions_of_a_test_but_not_those_of_the_package(tmp_path):
+    (tmp_path / "conftest.py").write_text("import simswarm.swarm.base.time\n")
+    (tmp_path / "test_imports.py").write_text(IMPORTS)
+    output = run(tmp_path).stdout
+    assert "1 failed, 1 passed" in output
+    assert "assert 1 == 2" in output
