@@ -137,7 +137,10 @@ def test_verbose_lists_no_invariants_that_held(cli):
 
 @pytest.mark.slow
 def test_ctrl_c_keeps_what_was_run(here):
-    going = started(here, "run", "tiny.yaml", "--until", "2000h", stderr=subprocess.PIPE)
+    # Report the progress sooner, since the replay repeats all that has run until then.
+    program = "from simswarm.cli import main, progress; progress.LINE_PERIOD = 0.5; main()"
+    command = [sys.executable, "-c", program, "run", "tiny.yaml", "--until", "2000h"]
+    going = subprocess.Popen(command, cwd=here, stderr=subprocess.PIPE, start_new_session=True)
     assert any("simulated" in str(line) for line in going.stderr), "it says how far it is"
     os.killpg(going.pid, signal.SIGINT)
     _, err = going.communicate(timeout=60)

@@ -169,11 +169,11 @@ def test_flags_and_commands_without_meaning_for_a_hunt_are_refused(words, file, 
 
 @pytest.mark.slow
 def test_a_finding_is_reported_with_its_necessary_faults(capsys, tmp_path):
-    assert run(["hunt", "--mutant", "R02", "-j", "1", "--out", str(tmp_path)]) == 1
+    assert run(["hunt", "--mutant", "D01", "-j", "1", "--out", str(tmp_path)]) == 1
     out = capsys.readouterr().out
     assert "FAIL" in out
     assert "  necessary      {at: " in out
-    path = next(tmp_path.glob("r02-swarm-*.yaml"))
+    path = next(tmp_path.glob("d01-swarm-*.yaml"))
     assert "Every fault and event is necessary" in path.read_text()
     assert run(["check", str(path)]) == 0
 
@@ -199,12 +199,12 @@ def stopped_after(seeds: int):
 
 @pytest.mark.slow
 def test_no_finding_is_lost_when_shrinking_is_interrupted(capsys, tmp_path):
-    words = ["--mutant", "R02", "-j", "1", "--out", str(tmp_path)]
+    words = ["--mutant", "D01", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ManagersTarget, "shrink", stopped)
         assert run(["hunt", *words]) == 130
     assert "repeat the same command to resume" in capsys.readouterr().out
-    path = next(tmp_path.glob("r02-swarm-*.yaml"))
+    path = next(tmp_path.glob("d01-swarm-*.yaml"))
     assert run(["run", str(path), "--out", str(tmp_path), "-q"]) == 1
     capsys.readouterr()
     code, said = answer(capsys, *words)
@@ -306,7 +306,7 @@ def test_help_names_every_profile(capsys):
 @pytest.mark.slow
 def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert run(["hunt", "--mutant", "R02", "--jobs", "1"]) == 1
+    assert run(["hunt", "--mutant", "D01", "--jobs", "1"]) == 1
     out = capsys.readouterr().out
     (page,) = tmp_path.rglob("*.html")
     assert "=> becomes leader" in out

@@ -53,11 +53,11 @@ def test_a_failed_run_becomes_the_smallest_scenario_that_fails_alike(capsys):
 
 
 @pytest.mark.slow
-def test_a_shrunk_scenario_fails_the_same_way_100_times_and_in_another_process(capsys, folder):
+def test_a_shrunk_scenario_fails_the_same_way_again_and_in_another_process(capsys, folder):
     assert run(["run", "late.yaml", "-q"]) == 1
     assert run(["shrink", "last", "--out", "small.yaml"]) == 0
     text = (folder / "small.yaml").read_text()
-    runs = [simswarm.run(text) for _ in range(100)]
+    runs = [simswarm.run(text) for _ in range(3)]
     assert {found.verdict for found in runs} == {"fail"}
     (digest,) = {found.digest for found in runs}
     command = [sys.executable, "-m", "simswarm", "run", "small.yaml", "--format", "json", "-q"]

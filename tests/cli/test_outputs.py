@@ -297,7 +297,7 @@ def fill_disk(monkeypatch):
         ("run failing.yaml --trace trace.ndjson", 2, "verdict", True),
         ("sweep failing.yaml --seeds 1..1 -j 1", 1, "cells", False),
         ("sweep tiny.yaml --seeds 1..1 -j 1 --out out", 2, "cells", True),
-        ("hunt --mutant r02 -j 1", 1, "text", True),
+        ("hunt --mutant d01 -j 1", 1, "text", True),
         ("shrink bundle.swrun", 0, "scenario", True),
     ],
 )

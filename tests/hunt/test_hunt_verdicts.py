@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 
 import simswarm
@@ -93,13 +95,13 @@ def test_a_rule_of_recovery_counts_only_if_its_subject_occurred(faults, checked)
 
 @pytest.mark.slow
 def test_every_invariant_is_checked_in_some_hunt():
-    outcomes = [play(generate_plan(seed, "swarm"), digest=False) for seed in range(150)]
-    unused = [
-        name
-        for name in outcomes[0].checked
-        if not any(outcome.checked[name] for outcome in outcomes)
-    ]
-    assert unused == []
+    checks = Counter()
+    for seed in range(150):
+        checks.update(play(generate_plan(seed, "swarm"), digest=False).checked)
+        if all(checks.values()):
+            break
+    assert checks
+    assert [name for name, count in checks.items() if not count] == []
 
 
 def test_the_result_lists_the_members_at_the_end():

@@ -19,7 +19,9 @@ PAGE = ROOT / "docs/how-to/networks.md"
 @pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_an_example_file_passes(path):
-    run = simswarm.run(path)
+    # At the files' own rates, requests would take nine tenths of the time.
+    flows = range(len(simswarm.load_scenario(path).traffic))
+    run = simswarm.run(path, set={f"traffic.{flow}.rate": "10/s" for flow in flows})
     assert run.verdict == "pass", run.result["expectations"]
 
 

@@ -1,11 +1,23 @@
-"""The shipped scenarios are numbered in order, and cite their sources."""
+"""The shipped scenarios pass, are reported consistently, are numbered, and cite their sources."""
 
 from __future__ import annotations
 
 import re
 
+import pytest
+
+import simswarm
+from simswarm.cli.show import format_impact
+from simswarm.report.facts.history import RunHistory
+from simswarm.report.viewer.run_data import RunDataBuilder
+from simswarm.report.viewer.tracks import Tracks
+from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.shipped import get_shipped_directory
+from simswarm.scenario.shipped import get_shipped_directory, list_shipped_scenarios
+from simswarm.swarm.base.time import SECOND
+from tests.report.viewer.track_states import states
+
+SHIPPED = list_shipped_scenarios()
 
 
 def test_lessons_are_numbered_without_gaps_and_ask_one_question():
@@ -27,3 +39,68 @@ def test_incidents_name_their_engine():
     assert incidents
     for path in incidents:
         assert "engine" in load_scenario(path).cluster.model_fields_set, path.name
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SHIPPED)
+def test_a_shipped_scenario_passes_and_its_reports_agree(name):
+    run = simswarm.run(name)
+    failed = [(outcome.name, outcome.message) for outcome in run.expectations]
+    assert run.verdict == "pass", failed
+    assert run.result["expectations"]
+    assert all(invariant.holds for invariant in run.invariants)
+    assert len(run.invariants) >= 10
+    assert all(outcome.line for outcome in run.expectations)
+    assert_table_plot_viewer_and_availability_agree(name, run)
+    if SHIPPED[name].parent.name == "teaching":
+        assert_page_is_small_and_agrees_with_the_run(run)
+
+
+def assert_table_plot_viewer_and_availability_agree(name, run):
+    impacts = run.result["impact"]
+    history = RunHistory(run.trace)
+    starts = {service: history.services[service].impact_start or 0 for service in impacts}
+    table = format_impact({"": (run.result, run.trace)})
+    assert max(map(len, table), default=0) <= 100
+    plotted = run.plot("tasks").rows
+    page = RunDataBuilder(run.scenario)
+    page.add(run.trace)
+    lanes = dict(page.build(round(run.result["simulated_seconds"] * SECOND))["healthy"])
+    assert lanes.keys() == impacts.keys()
+    # A window opens before the other things that happen at its first instant.
+    windows = {service: f"{t + 1}ns..end" for service, t in starts.items()}
+    expect = [
+        {"name": service, "availability": {"service": service, "min": 1, "during": window}}
+        for service, window in windows.items()
+    ]
+    until = f"{round(run.result['simulated_seconds'] * SECOND)}ns"
+    judged = simswarm.run(name, set={"expect": expect, "until": until}).result["expectations"]
+    available = {result["name"]: result["measured"] for result in judged}
+
+    for service, impact in impacts.items():
+        start = starts[service]
+        rows = [row for row in plotted if row["service"] == service]
+        in_plot = [row["running"] for row in rows if row["seconds"] >= start / SECOND]
+        in_lane = [count for _, count, _ in lanes[service]][-len(in_plot) :]
+        assert in_lane == in_plot
+        assert (min(in_plot), max(in_plot)) == (impact["lowest"], impact["highest"])
+        assert available[service] == impact["lowest"]
+        line = next((line for line in table if line.split()[0] == service), None)
+        if line is not None or impact["seconds_too_few"] or impact["seconds_too_many"]:
+            assert f"  {impact['lowest']} of " in line
+
+
+def assert_page_is_small_and_agrees_with_the_run(run):
+    assert len(run.view().html.encode()) < 300_000
+    tracks, truth, records = Tracks(run.trace), GroundTruth(), list(reversed(run.trace))
+    for view in run._views[1:]:
+        while records and records[-1].t_ns <= view["t"] * SECOND:
+            truth.on_record(records.pop())
+        nodes, tasks = states(tracks.nodes, view["t"]), states(tracks.tasks, view["t"])
+        for name, node in view["nodes"].items():
+            assert (nodes[name].status, not nodes[name].outage) == (node["status"], node["up"])
+        alive = {
+            (task.node, id) for id, task in tasks.items() if task.status in ("running", "stopping")
+        }
+        healthy = {key for key, container in truth.containers.items() if container.healthy}
+        assert healthy <= alive <= set(truth.containers)

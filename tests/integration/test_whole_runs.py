@@ -1,4 +1,4 @@
-"""End-to-end runs: the shipped scenarios pass, and every run is reproducible."""
+"""End-to-end runs: events take effect, and every run is reproducible."""
 
 from __future__ import annotations
 
@@ -45,18 +45,6 @@ TASK |= {"ended"}
 
 def small(*lines: str, **fields):
     return load_scenario(SMALL + "\n".join(lines) + "\n", fields or None, runnable=True)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", SHIPPED)
-def test_a_shipped_scenario_passes_and_names_nothing_unknown(name):
-    run = simswarm.run(name)
-    failed = [(outcome.name, outcome.message) for outcome in run.expectations]
-    assert run.verdict == "pass", failed
-    assert run.result["expectations"]
-    assert all(invariant.holds for invariant in run.invariants)
-    assert len(run.invariants) >= 10
-    assert all(outcome.line for outcome in run.expectations)
 
 
 @pytest.mark.slow

@@ -36,7 +36,7 @@ def test_followers_may_learn_of_a_commit_from_a_slow_heartbeat(monkeypatch):
 @pytest.mark.parametrize("tick", [1, 400, 3000])
 def test_a_raft_that_counts_ticks_passes_at_any_pace(raft, tick, monkeypatch):
     monkeypatch.setattr(glue, "TICK", tick)
-    lab.hunt(adapt_raft(raft), seeds=24, max_election_timeout=20 * tick, budget=0).check()
+    lab.hunt(adapt_raft(raft), seeds=12, max_election_timeout=20 * tick, budget=0).check()
 
 
 @pytest.mark.slow

@@ -16,26 +16,32 @@ from tests.laws.laws import LAWS
 from tests.laws.scenarios import generate_scenario
 
 
-@pytest.mark.parametrize("law", LAWS)
-@pytest.mark.parametrize(
-    "examples",
-    [3, pytest.param(40, marks=pytest.mark.slow), pytest.param(2000, marks=pytest.mark.soak)],
-)
-def test_verdicts_obey_the_law(law, examples):
+@pytest.mark.slow
+@pytest.mark.parametrize("examples", [3, pytest.param(2000, marks=pytest.mark.soak)])
+def test_verdicts_obey_the_laws(examples):
     @given(st.randoms(use_true_random=False))
     @settings(max_examples=examples)
     def check(random):
         scenario = generate_scenario(random)
         note(json.dumps(scenario))
-        assert list(law(scenario, simswarm.run(scenario), random)) == []
+        run = simswarm.run(scenario)
+        for law in LAWS:
+            assert list(law(scenario, run, random)) == [], law.__name__
 
     check()
 
 
 @pytest.mark.slow
-def test_generated_scenarios_decide_every_kind_of_expectation_both_ways():
-    runs = (simswarm.run(generate_scenario(Random(number))) for number in range(100))
-    results = [result for run in runs for result in run.expectations]
+def test_numbered_scenarios_obey_the_laws_and_decide_every_kind_of_expectation_both_ways():
+    results = []
+    for number in range(100):
+        random = Random(number)
+        scenario = generate_scenario(random)
+        run = simswarm.run(scenario)
+        results += run.expectations
+        if number < 40:  # Most laws need further runs.
+            violations = [violation for law in LAWS for violation in law(scenario, run, random)]
+            assert violations == [], f"python -m tests.laws --first {number} --scenarios 1"
     for verdict in ("pass", "fail"):
         assert {result.kind for result in results if result.verdict == verdict} == set(CHECKERS)
     verdicts = Counter(result.verdict for result in results)

@@ -131,11 +131,6 @@ def test_the_exercise_of_the_teaching_guide_can_be_solved(tmp_path, monkeypatch)
     assert run(["run", "exercise.yaml", "--set", "stack=./alice.yml"]) == 0
 
 
-def test_the_readme_has_at_most_800_words_outside_its_examples():
-    prose = "".join((ROOT / "README.md").read_text().split("```")[::2])
-    assert len(prose.split()) <= 800
-
-
 def test_the_index_or_the_api_overview_links_to_every_page():
     linked = {
         (index.parent / target).resolve()

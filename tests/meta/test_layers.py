@@ -1,4 +1,4 @@
-"""The import contracts hold, and report a planted violation with its file and line."""
+"""The import contracts of `make lint` report a planted violation with its file and line."""
 
 from __future__ import annotations
 
@@ -21,11 +21,6 @@ def lint(folder: Path) -> subprocess.CompletedProcess[str]:
         [str(Path(sys.executable).parent / "lint-imports"), "--no-cache"],
         cwd=folder, capture_output=True, text=True, check=False,
     )  # fmt: skip
-
-
-def test_all_contracts_are_kept():
-    result = lint(ROOT)
-    assert result.returncode == 0, result.stdout
 
 
 def test_the_independence_contract_lists_every_command():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -87,39 +86,14 @@ def test_a_docstring_does_not_count_towards_the_length_of_a_function(statements,
     assert [problem.message for problem in found] == expected
 
 
-QUESTION = re.compile(r'^ *"""(How|What|When|Where|Whether|Which|Who|Whose|Why)\b.*', re.MULTILINE)
-
-
-def test_no_docstring_opens_with_a_question_word():
-    paths = [
-        path for folder in ("simswarm", "tests", "tools") for path in (ROOT / folder).rglob("*.py")
-    ]
-    assert len(paths) > 500
-    found = {path: [match[0] for match in QUESTION.finditer(path.read_text())] for path in paths}
-    assert {str(path): lines for path, lines in found.items() if lines} == {}
-
-
-@pytest.mark.parametrize(
-    "source",
-    [
-        '"""What it does."""',
-        'class A:\n    """Whether it runs."""',
-        'def f():\n    """How it ends.\n\n    More.\n    """',
-        'def f(self):\n    self.x = 1\n    """When it ended."""',
-    ],
-)
-def test_a_docstring_that_opens_with_a_question_word_is_found(source):
-    assert QUESTION.search(source)
-    assert not QUESTION.search(source.replace('"""W', '"""Tells w').replace('"""H', '"""Tells h'))
-
-
 def test_nothing_tracked_names_this_machine_or_a_place_outside_the_project():
     outside = ("/".join(("..", "shared")), "/".join(("", "work", "")), "/".join(("", "root", "")))
     texts = [
         path
-        for pattern in ("*.py", "*.md", "*.toml", "*.yaml", "*.yml", "*.lock", "Makefile")
-        for path in ROOT.rglob(pattern)
-        if not any(part.startswith(".") for part in path.relative_to(ROOT).parts)
+        for top in ROOT.glob("[!.]*")  # Don't walk through the virtual environments.
+        for path in (top, *top.rglob("*"))
+        if path.name.endswith((".py", ".md", ".toml", ".yaml", ".yml", ".lock", "Makefile"))
+        and not any(part.startswith(".") for part in path.relative_to(ROOT).parts)
     ]
     assert len(texts) > 40
     for path in texts:

@@ -57,21 +57,22 @@ class Problem:
 def problems(source: str, path: str) -> list[Problem]:
     """Return the broken rules in one module; `path` is relative to the package folder."""
     tree = ast.parse(source)
-    found = list(_sizes(tree, path))
+    nodes = list(ast.walk(tree))
+    found = list(_sizes(tree, nodes, path))
     if path.startswith(DETERMINISTIC):
-        found += _ambient(tree, path)
-        found += _SetOrder(path).check(tree)
-        found += _closures(tree, path)
+        found += _ambient(nodes, path)
+        found += _SetOrder(path).check(tree, nodes)
+        found += _closures(nodes, path)
     return sorted(found, key=lambda problem: problem.line)
 
 
-def _sizes(tree: ast.Module, path: str) -> Iterator[Problem]:
+def _sizes(tree: ast.Module, nodes: list[ast.AST], path: str) -> Iterator[Problem]:
     if not path.endswith("__init__.py") and not path.endswith("__main__.py"):
         if ast.get_docstring(tree) is None:
             yield Problem(path, 1, "module without a docstring")
         if path.rsplit("/", 1)[-1] in ("utils.py", "helpers.py", "common.py", "misc.py"):
             yield Problem(path, 1, "name the module after its concept")
-    for node in ast.walk(tree):
+    for node in nodes:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             length = (node.end_lineno or node.lineno) - node.lineno + 1
             if ast.get_docstring(node) is not None:
@@ -81,8 +82,8 @@ def _sizes(tree: ast.Module, path: str) -> Iterator[Problem]:
                 yield Problem(path, node.lineno, f"{node.name}: {length} lines (limit 70)")
 
 
-def _ambient(tree: ast.Module, path: str) -> Iterator[Problem]:
-    for node in ast.walk(tree):
+def _ambient(nodes: list[ast.AST], path: str) -> Iterator[Problem]:
+    for node in nodes:
         names: list[str] = []
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
@@ -99,8 +100,8 @@ def _ambient(tree: ast.Module, path: str) -> Iterator[Problem]:
                 yield Problem(path, node.lineno, message)
 
 
-def _closures(tree: ast.Module, path: str) -> Iterator[Problem]:
-    for node in ast.walk(tree):
+def _closures(nodes: list[ast.AST], path: str) -> Iterator[Problem]:
+    for node in nodes:
         if not isinstance(node, ast.Call) or not isinstance(node.func, ast.Attribute):
             continue
         if node.func.attr in QUEUES:
@@ -118,8 +119,8 @@ class _SetOrder(ast.NodeVisitor):
     found: list[Problem] = field(default_factory=list)
     known: set[str] = field(default_factory=set)
 
-    def check(self, tree: ast.Module) -> list[Problem]:
-        for node in ast.walk(tree):
+    def check(self, tree: ast.Module, nodes: list[ast.AST]) -> list[Problem]:
+        for node in nodes:
             self._learn(node)
         self.visit(tree)
         return self.found

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 from types import SimpleNamespace
 
@@ -25,17 +26,31 @@ class Notebook:
         cells = jupytext.read(self.path).cells
         self.remaining = [cell.source for cell in cells if cell.cell_type == "code"]
         self.namespace = {"__name__": "__main__"}
+        self.has_shown_page = False
 
     def run(self, through: str | None = None) -> SimpleNamespace:
         """Execute cells through the next one that contains `through`, or else to the end."""
         while self.remaining:
             source = self.remaining.pop(0)
-            exec(compile(source, self.path.name, "exec"), self.namespace)
+            self._execute(source)
             if through is not None and through in source:
                 break
         else:
             assert through is None, f"no remaining cell contains {through!r}"
+            assert self.has_shown_page
         return SimpleNamespace(**self.namespace)
+
+    def _execute(self, source: str) -> None:
+        """Execute a cell, and render the value of its last expression as Jupyter does."""
+        cell = ast.parse(source)
+        last = cell.body.pop() if cell.body and isinstance(cell.body[-1], ast.Expr) else None
+        exec(compile(cell, self.path.name, "exec"), self.namespace)
+        if last is None:
+            return
+        value = eval(compile(ast.Expression(last.value), self.path.name, "eval"), self.namespace)
+        for method in ("__repr__", "_repr_html_", "_repr_png_"):
+            if hasattr(value, method):
+                self.has_shown_page |= "<iframe" in str(getattr(value, method)())
 
 
 @pytest.fixture(autouse=True)

@@ -72,10 +72,10 @@ def test_a_stored_notebook_matches_its_source_and_has_outputs(path):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
-def test_a_notebook_runs_to_its_end(path):
+def test_a_notebook_runs_in_a_real_kernel():
+    """Try only the first one; `test_claims.py` runs all of them without a kernel."""
     from tools.notebooks import execute
 
-    notebook = execute(path)
+    notebook = execute(NOTEBOOKS[0])
     outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
     assert any("<iframe" in output.get("data", {}).get("text/html", "") for output in outputs)

@@ -12,12 +12,10 @@ from hypothesis import given, settings
 
 import simswarm
 from simswarm.cli.show import format_impact, print_impact
-from simswarm.report.facts.history import Impact, Period, RunHistory
+from simswarm.report.facts.history import Impact, Period
 from simswarm.report.impact import ASCII, UNICODE, format_impact_table
-from simswarm.report.viewer.run_data import RunDataBuilder
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.testing import SETTINGS, scenarios
 
@@ -193,43 +191,6 @@ def test_the_impact_is_what_the_engines_themselves_hold(example):
         assert (impact["lowest"], impact["highest"]) == (min(counts[first:]), max(counts[first:]))
         assert impact["seconds_too_few"] == too_few / SECOND
         assert impact["seconds_too_many"] == too_many / SECOND
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", list_shipped_scenarios())
-def test_the_table_the_plot_the_viewer_and_availability_agree(name):
-    run = simswarm.run(name)
-    impacts = run.result["impact"]
-    history = RunHistory(run.trace)
-    starts = {service: history.services[service].impact_start or 0 for service in impacts}
-    table = format_table(run)
-    assert max(map(len, table), default=0) <= 100
-    plotted = run.plot("tasks").rows
-    page = RunDataBuilder(run.scenario)
-    page.add(run.trace)
-    lanes = dict(page.build(round(run.result["simulated_seconds"] * SECOND))["healthy"])
-    assert lanes.keys() == impacts.keys()
-    # A window opens before the other things that happen at its first instant.
-    windows = {service: f"{t + 1}ns..end" for service, t in starts.items()}
-    expect = [
-        {"name": service, "availability": {"service": service, "min": 1, "during": window}}
-        for service, window in windows.items()
-    ]
-    until = f"{round(run.result['simulated_seconds'] * SECOND)}ns"
-    judged = simswarm.run(name, set={"expect": expect, "until": until}).result["expectations"]
-    available = {result["name"]: result["measured"] for result in judged}
-
-    for service, impact in impacts.items():
-        start = starts[service]
-        rows = [row for row in plotted if row["service"] == service]
-        in_plot = [row["running"] for row in rows if row["seconds"] >= start / SECOND]
-        in_lane = [count for _, count, _ in lanes[service]][-len(in_plot) :]
-        assert in_lane == in_plot
-        assert (min(in_plot), max(in_plot)) == (impact["lowest"], impact["highest"])
-        assert available[service] == impact["lowest"]
-        line = next((line for line in table if line.split()[0] == service), None)
-        if line is not None or impact["seconds_too_few"] or impact["seconds_too_many"]:
-            assert f"  {impact['lowest']} of " in line
 
 
 # ── the table ────────────────────────────────────────────────────────────────────────────────

@@ -46,10 +46,14 @@ def test_the_lock_of_an_example_reads_back_without_other_files(path, tmp_path):
     assert format_locked_scenario(again) == format_locked_scenario(scenario)
 
 
+@pytest.fixture(scope="module")
+def validator():
+    return jsonschema.Draft202012Validator(json_schema())
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
-def test_an_example_and_its_lock_match_the_json_schema(path):
-    validator = jsonschema.Draft202012Validator(json_schema())
+def test_an_example_and_its_lock_match_the_json_schema(path, validator):
     for text in (path.read_text(), format_locked_scenario(load_scenario(path))):
         assert list(validator.iter_errors(Document(text, "file").data)) == []
 

@@ -82,8 +82,11 @@ def test_a_forced_update_replaces_tasks_that_swarm_forgets():
 
 @pytest.mark.slow
 def test_an_orchestrator_that_replaces_nothing_is_found_and_shrunk(monkeypatch):
+    class Crashing(Tiny):
+        scale = partition = heal = None
+
     monkeypatch.setattr(replicated, "is_ended_or_lost", lambda task, node: False)
-    error, text = failure(Tiny, settings(QUICK, max_examples=200))
+    error, text = failure(Crashing, settings(QUICK, max_examples=200))
     assert "not converged: web 0/1" in str(error)
     assert len(events(text)) == 3  # a service, its node goes down, and comes back
     assert "--replicas 1" in text

@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import shutil
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import pytest
 import yaml
 
 from simswarm.cli.app import run
+from tests.analysis.audit.audited import InProcess
 
 pytestmark = pytest.mark.slow
 
@@ -49,6 +51,19 @@ EXPECTED = {
 @pytest.fixture(autouse=True)
 def stacks(tmp_path, monkeypatch):
     monkeypatch.chdir(shutil.copytree(Path(__file__).parent / "stacks", tmp_path / "stacks"))
+
+
+@pytest.fixture(scope="module")
+def _check_invariants():
+    """Replace the fixture of conftest.py: other tests check the invariants of such experiments."""
+
+
+@pytest.fixture(autouse=True)
+def _run_each_experiment_once(monkeypatch):
+    """Share the runs of a test's audits. `--against` would repeat those of the first audit."""
+    pool = InProcess()
+    pool.submit = cache(pool.submit)
+    monkeypatch.setattr("simswarm.parallel.executor.open_workers", lambda *_, **__: pool)
 
 
 def audit(capsys, *arguments: str) -> tuple[int, tuple[str, ...]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import linecache
 import os
 import subprocess
 import sys
@@ -74,6 +75,17 @@ def test_a_fingerprint_depends_on_code_and_values_but_not_on_the_place_of_a_cell
     assert fingerprint(source) == fingerprint("\n" + source, "another cell")
     for old, new in [("'a'", "'b'"), ("1", "2"), ("5", "6"), ("+", "-"), ("len", "id")]:
         assert fingerprint(source.replace(old, new)) != fingerprint(source)
+
+
+def test_a_function_takes_the_source_of_its_cell_to_a_worker(monkeypatch):
+    lines = ["\n", "def f(run):\n", "    return 1\n"]
+    namespace = {"__name__": "__main__"}
+    exec(compile("".join(lines), "cell", "exec"), namespace)
+    monkeypatch.setattr(linecache, "cache", {"cell": (0, None, lines, "cell")})
+    packed = pack_function(namespace["f"], "f")
+    linecache.clearcache()
+    packed.load()
+    assert linecache.getlines("cell") == lines
 
 
 @pytest.mark.slow

@@ -3,6 +3,7 @@
 import json
 import shlex
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,7 @@ from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.hosts.image import ImageBuildFailed
 from simswarm.live.validate import calibration, procedure
 from simswarm.live.validate.formatting import format_validation_report
-from simswarm.live.validate.runs import RealRun, read_real_run, simulate_in_process
+from simswarm.live.validate.runs import RealRun, Sample, read_real_run, simulate_in_process
 from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed
@@ -37,11 +38,14 @@ LOOSE = SCENARIO.partition("expect:")[0] + "until: 25s\nexpect: [{at_end: time >
 FEW = ("--seeds", "1..3", "-j", "1")
 
 
+@cache
+def simulate_twenty_seeds(lock: str) -> list[Sample]:
+    return simulate_in_process(lock, range(1, 21))
+
+
 def validated(runs: list[RealRun], text: str = SCENARIO, **planted: Any) -> Validation:
     scenario = build_simulated_scenario(load_scenario(text, planted), runs)
-    return evaluate(
-        scenario, simulate_in_process(format_locked_scenario(scenario), range(1, 21)), runs
-    )
+    return evaluate(scenario, simulate_twenty_seeds(format_locked_scenario(scenario)), runs)
 
 
 @pytest.fixture
@@ -62,6 +66,7 @@ def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(session, "run_live", run_live)
     monkeypatch.setattr(command, "check_before_run", lambda file, *_: (load_scenario(file), []))
+    monkeypatch.setattr("os.getloadavg", lambda: (0, 0, 0))  # Other tests run at the same time.
     return names
 
 

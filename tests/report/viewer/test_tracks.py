@@ -7,15 +7,9 @@ import pytest
 import simswarm
 from simswarm.analysis.explain import explain_task
 from simswarm.report.viewer.tracks import Tracks
-from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.scenario.shipped import get_shipped_directory
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import create_trace_record
-
-
-def states(tracks, seconds=1e9):
-    past = {name: [s for t, s in track if t <= seconds * 1000] for name, track in tracks.items()}
-    return {name: known[-1] for name, known in past.items() if known and known[-1]}
+from tests.report.viewer.track_states import states
 
 
 def test_a_dead_leader_is_still_believed_to_run_its_task(outage):
@@ -77,31 +71,6 @@ def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
     ]
     tasks = Tracks(records).tasks
     assert (list(states(tasks, 1)), states(tasks, 2)) == (["a"], {})
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "lesson",
-    sorted(get_shipped_directory().glob("teaching/[0-9]*.yaml")),
-    ids=lambda path: path.stem,
-)
-def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
-    run = simswarm.run(lesson)
-    size = len(run.view().html.encode())
-    print(f"{lesson.stem}: {size:,} bytes")
-    assert size < 300_000
-    tracks, truth, records = Tracks(run.trace), GroundTruth(), list(reversed(run.trace))
-    for view in run._views[1:]:
-        while records and records[-1].t_ns <= view["t"] * SECOND:
-            truth.on_record(records.pop())
-        nodes, tasks = states(tracks.nodes, view["t"]), states(tracks.tasks, view["t"])
-        for name, node in view["nodes"].items():
-            assert (nodes[name].status, not nodes[name].outage) == (node["status"], node["up"])
-        alive = {
-            (task.node, id) for id, task in tasks.items() if task.status in ("running", "stopping")
-        }
-        healthy = {key for key, container in truth.containers.items() if container.healthy}
-        assert healthy <= alive <= set(truth.containers)
 
 
 def test_nodes_without_a_route_cannot_reach_each_other():

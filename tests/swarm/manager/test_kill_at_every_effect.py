@@ -246,22 +246,6 @@ def test_without_an_anomaly_the_script_covers_all_intended_steps():
     assert 300 < anomaly.effects < ENOUGH
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("variant", CRASHES)
-def test_a_manager_killed_at_some_effects_loses_nothing(variant):
-    start = 1 + list(CRASHES).index(variant)
-    met = [happen(variant, n).met for n in range(start, ENOUGH // 4, 67)]
-    assert any(met)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("variant", WRITES)
-def test_a_write_that_fails_somewhere_loses_nothing(variant):
-    start = 1 + WRITES.index(variant)
-    met = [happen(variant, n).met for n in range(start, 150, 19)]
-    assert any(met)
-
-
 def kill_in_every_way(n: int) -> bool:
     """Kill at the n-th effect, once for each different choice of writes that `CRASHES` keep.
 

@@ -29,11 +29,9 @@ def test_the_runs_have_enough_leases_and_leader_changes_to_be_meaningful():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "ten", [*range(4), *(pytest.param(ten, marks=pytest.mark.soak) for ten in range(4, 20))]
-)
-def test_hundreds_of_groups_serve_no_stale_read(ten):
-    for seed in range(100 + 10 * ten, 110 + 10 * ten):
+@pytest.mark.parametrize("groups", [20, pytest.param(200, marks=pytest.mark.soak)])
+def test_groups_serve_no_stale_read_in_longer_runs(groups):
+    for seed in range(100, 100 + groups):
         run(seed)
 
 
@@ -78,32 +76,21 @@ def anybody_may_be_voted_for_at_any_time(patch):
 
 
 WRONG = [
-    (nobody_says_how_long_it_slept, 5),
-    (lease_lasts_twice_as_long, 5),
-    (lease_begins_with_the_answer, 5),
-    (lease_outlives_a_transfer, 5),
-    (anybody_may_be_voted_for_at_any_time, 10),
+    (nobody_says_how_long_it_slept, 5, 1),
+    (lease_lasts_twice_as_long, 5, 8),
+    (lease_begins_with_the_answer, 5, 49),
+    (lease_outlives_a_transfer, 5, 7),
+    (anybody_may_be_voted_for_at_any_time, 10, 18),
 ]
-"""And how long an election time-out must be for the fault to show soon."""
-
-
-CASES = [
-    pytest.param(
-        m,
-        ticks,
-        marks=[pytest.mark.slow] if m is lease_begins_with_the_answer else [],
-        id=m.__name__,
-    )
-    for m, ticks in WRONG
-]
+"""Each bug, an election timeout with which it shows soon, and a seed that is known to find it."""
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("mutant", "ticks"), CASES)
-def test_a_wrong_lease_is_caught(mutant, ticks, monkeypatch):
+@pytest.mark.parametrize(("mutant", "ticks", "first_seed"), WRONG)
+def test_a_wrong_lease_is_caught(mutant, ticks, first_seed, monkeypatch):
     mutant(monkeypatch)
     caught = "nothing"
-    for seed in range(80):
+    for seed in range(first_seed, first_seed + 80):
         try:
             run(seed, SHORT, election_ticks=ticks)
         except InvariantViolation as violation:

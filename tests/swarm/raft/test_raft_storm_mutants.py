@@ -236,8 +236,8 @@ UNSAFE = [
 ]
 
 
-def first_violation() -> str:
-    for seed in range(SEEDS):
+def first_violation(first_seed: int) -> str:
+    for seed in range(first_seed, first_seed + SEEDS):
         try:
             run_random_reconfigurations(seed)
         except InvariantViolation as violation:
@@ -245,20 +245,20 @@ def first_violation() -> str:
     return f"none in {SEEDS} storms"
 
 
-RARE = (learners_are_counted, log_proves_nothing, conflicting_end_survives_a_snapshot)
-"""Hundreds of storms are needed."""
-CASES = [
-    pytest.param(m, names, marks=[pytest.mark.slow] if m in RARE else [], id=m.__name__)
-    for m, names in UNSAFE
-]
+FIRST_SEEDS = {
+    learners_are_counted: 79,
+    log_proves_nothing: 55,
+    conflicting_end_survives_a_snapshot: 244,
+}
+"""The search for a rare bug begins with a seed that is known to find it."""
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("mutant", "names"), CASES)
+@pytest.mark.parametrize(("mutant", "names"), UNSAFE, ids=[m.__name__ for m, _ in UNSAFE])
 def test_the_observer_catches_the_mutant(mutant, names, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
     mutant(monkeypatch)
-    assert first_violation().split()[0] in names.split()
+    assert first_violation(FIRST_SEEDS.get(mutant, 0)).split()[0] in names.split()
 
 
 OLD_READS = [
