@@ -10,6 +10,9 @@ PARALLEL := $(BIN)/python -m pytest -n logical --maxprocesses 8 --dist worksteal
 # These tests run one at a time. tests/conftest.py assigns all of them to the longer suite.
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
+# The quick suite is drawn from these paths. tests/conftest.py marks its tests.
+QUICK := $(addprefix tests/,swarm docker worlds scenario check report runner parallel test_uses.py)
+
 # The longer suite has one part for each use case, and `core` for everything else.
 USES := analysis hunt lab live play serve testing
 PARTS := core $(USES)
@@ -21,9 +24,9 @@ TESTS.play     := tests/play
 TESTS.serve    := tests/serve
 TESTS.testing  := tests/testing
 TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
-SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
+LONGER_TESTS = $(PARALLEL) -m "not quick and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 
-.PHONY: always demo play test test-quick test-long determinism soak lint lint-js format-js \
+.PHONY: always demo play test test-long determinism soak lint lint-js format-js \
   docs coverage mutation fuzz bench \
   site figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
@@ -34,18 +37,14 @@ play: $(VENV)/.play
 	$(BIN)/simswarm play
 
 test: $(VENV)/.test
-	$(MAKE) --jobs 2 lint test-quick
-
-test-quick: $(VENV)/.test
-	$(PARALLEL) -m "not slow" -rs $(REAL_TIME:%=--ignore=%) tests
+	$(PARALLEL) -m quick -rs --ignore=tests/worlds/live $(QUICK)
 
 test-long: $(VENV)/.test
-	$(SLOW_TESTS) tests
-	$(MAKE) --jobs 2 test-real-time low-priority-checks
+	$(MAKE) --jobs 3 test-real-time low-priority-checks
 
 # One part of the longer suite, such as `make test-long-lab`.
 $(PARTS:%=test-long-%): test-long-%: $(VENV)/.test
-	$(SLOW_TESTS) $(TESTS.$*)
+	$(LONGER_TESTS) $(TESTS.$*)
 	$(if $(filter live,$*),$(MAKE) test-real-time)
 	$(if $(filter core,$*),$(MAKE) determinism docs coverage)
 
@@ -53,11 +52,13 @@ parts:
 	@echo $(PARTS)
 
 test-real-time: $(VENV)/.test
-	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 $(REAL_TIME)
+	$(BIN)/python -m pytest -m "not quick and not soak" -rs --durations 5 $(REAL_TIME)
 
-# The slow live tests are mostly idle. These checks run alongside them, at the lowest priority.
+# The real-time tests mostly wait. Everything else runs alongside them, at a lower priority.
+# The first real-time tests need every core, so the checks without timeouts come first.
 low-priority-checks: $(VENV)/.test
-	nice -n 19 $(MAKE) determinism docs coverage
+	nice $(MAKE) determinism docs coverage
+	nice $(LONGER_TESTS) tests
 
 determinism: $(VENV)/.test
 	$(BIN)/python -m tests.determinism

@@ -1,4 +1,4 @@
-"""Hypothesis profiles for the test suite.
+"""Assigns the tests to the suites, and registers the Hypothesis profiles.
 
 The default profile is deterministic, so that `main` has the same result for everybody. The long
 profile (SIMSWARM_LONG=1, `make soak`) generates different examples in every run.
@@ -14,8 +14,10 @@ import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.configuration import set_hypothesis_home_dir
 
 from simswarm.cli.state import state
+from tests.paths import ROOT
 
 # a suite started in the background inherits an ignored SIGINT, and so would every process it starts
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -30,7 +32,12 @@ gc.set_threshold(50_000)
 REAL_TIME_TESTS = ("tests/worlds/live/", "tests/live/test_")
 """The paths of `REAL_TIME` in the Makefile."""
 PROCESS_TESTS = "tests/lab/process/"
+CORE_PACKAGES = ("swarm", "docker", "worlds", "scenario", "check", "report", "runner", "parallel")
+QUICK_TESTS = (*(f"tests/{package}/" for package in CORE_PACKAGES), "tests/test_uses.py")
+"""The paths of `QUICK` in the Makefile."""
 
+HYPOTHESIS_HOME = ROOT / ".hypothesis"
+set_hypothesis_home_dir(HYPOTHESIS_HOME)
 _SLOW = [HealthCheck.too_slow, HealthCheck.data_too_large]
 settings.register_profile(
     "default", deadline=None, derandomize=True, print_blob=True, suppress_health_check=_SLOW
@@ -42,10 +49,12 @@ settings.load_profile("long" if os.environ.get("SIMSWARM_LONG") else "default")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Assign searches and tests of processes to the longer suite, and skip what needs Linux."""
+    """Mark the slow tests and those of the quick suite, and skip what needs Linux."""
     is_real_time = item.nodeid.startswith(REAL_TIME_TESTS)
     if is_real_time or item.nodeid.startswith(PROCESS_TESTS) or item.get_closest_marker("soak"):
         item.add_marker("slow")
+    if item.nodeid.startswith(QUICK_TESTS) and not item.get_closest_marker("slow"):
+        item.add_marker("quick")
     if is_real_time and sys.platform != "linux":
         item.add_marker(pytest.mark.skip(reason="the live backend needs Linux"))
 
@@ -58,6 +67,21 @@ def pytest_collection_finish() -> None:
 def pytest_runtest_setup() -> None:
     """Keep the flags of an earlier test's command, such as `--format json`, out of this test."""
     state.reset()
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _share_hypothesis_constants(tmp_path_factory):
+    """Save child processes the seconds in which Hypothesis searches the package for constants.
+
+    Only that cache is shared, so that no failing example of an earlier session affects a child.
+    """
+    constants = HYPOTHESIS_HOME / "constants"
+    constants.mkdir(parents=True, exist_ok=True)
+    storage = tmp_path_factory.mktemp("hypothesis")
+    (storage / "constants").symlink_to(constants)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("HYPOTHESIS_STORAGE_DIRECTORY", str(storage))
+        yield
 
 
 @pytest.fixture

@@ -17,6 +17,10 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.15"]
     env:
       LANG: C
     steps:
@@ -24,12 +28,19 @@ jobs:
         with:
           path: my projects/simswarm
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
       - name: Run make demo and make test
         working-directory: my projects/simswarm
         run: |
           ulimit -Sn 256
           make demo
           make test
+      # mypy checks the package for the oldest Python, so it needs that Python's libraries.
+      - if: matrix.python == '3.11'
+        working-directory: my projects/simswarm
+        run: make lint
 
   smoke:
     runs-on: ${{ matrix.system }}

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.conftest import REAL_TIME_TESTS
+from tests.conftest import QUICK_TESTS, REAL_TIME_TESTS
 from tests.paths import ROOT
 
 
@@ -33,7 +33,7 @@ def list_work(target: str) -> Counter[str]:
     """Count the test files, with their marker expression, and the other commands of a target."""
     work: Counter[str] = Counter()
     for line in make("--dry-run", target).replace(".venv/bin/", "").splitlines():
-        words = shlex.split(line)
+        words = shlex.split(line.removeprefix("nice "))
         if words[:3] == ["python", "-m", "pytest"]:
             markers = words[words.index("-m", 3) + 1]
             selected = [word for word in words if word.startswith("tests")]
@@ -49,14 +49,15 @@ def test_the_parts_run_everything_in_the_longer_suite_exactly_once():
     whole = list_work("test-long")
     parts = [list_work(f"test-long-{part}") for part in make("parts").split()]
     assert sum(parts, Counter()) == whole
-    assert {f"slow and not soak: {file}" for file in find_test_files(["tests"])} < set(whole)
+    assert {f"not quick and not soak: {file}" for file in find_test_files(["tests"])} < set(whole)
 
 
 def test_the_files_that_the_quick_suite_leaves_out_belong_to_the_longer_one():
-    quick = list_work("test-quick")
+    quick = list_work("test")
     for file in find_test_files(["tests"]):
-        is_real_time = file.relative_to(ROOT).as_posix().startswith(REAL_TIME_TESTS)
-        assert (f"not slow: {file}" not in quick) == is_real_time
+        path = file.relative_to(ROOT).as_posix()
+        may_be_quick = path.startswith(QUICK_TESTS) and not path.startswith(REAL_TIME_TESTS)
+        assert (f"quick: {file}" in quick) == may_be_quick
 
 
 def test_the_hosted_workflow_runs_every_part():

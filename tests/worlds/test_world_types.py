@@ -45,7 +45,7 @@ def use(world: World, state: StateFolder) -> list[World]:
 def test_mypy_refuses_a_simulation_only_call_and_an_incomplete_world(tmp_path):
     program = tmp_path / "program.py"
     program.write_text("# mypy: allow-untyped-defs\n" + PROGRAM)
-    # In the project's directory, mypy reuses the cache of `make test`.
+    # In the project's directory, mypy reuses the cache of `make lint`.
     command = [sys.executable, "-m", "mypy", str(program)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert re.findall(r"program\.py:\d+: error: (.*?)  \[", done.stdout) == [
