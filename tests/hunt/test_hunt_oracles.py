@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import runpy
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import SimpleNamespace
@@ -681,8 +680,11 @@ def test_a_leader_that_stays_without_a_quorum_is_detected():
 
 def test_a_bare_assertion_is_reported_with_its_line(tmp_path):
     # In a file of its own, because pytest would give the assertion a message.
-    (tmp_path / "bug.py").write_text("def wrong(raft):\n    assert raft.term < 0\n")
-    with planted(Raft, "become_leader", runpy.run_path(str(tmp_path / "bug.py"))["wrong"]):
+    # Since Python 3.15, a traceback through code from `runpy.run_path` causes a warning.
+    path, names = tmp_path / "bug.py", {}
+    path.write_text("def wrong(raft):\n    assert raft.term < 0\n")
+    exec(compile(path.read_text(), path, "exec"), names)
+    with planted(Raft, "become_leader", names["wrong"]):
         outcome = play(QUIET)
     assert outcome.invariant == "no impossible state (AssertionError)"
     assert outcome.message == "assert raft.term < 0 (bug.py, wrong)"

@@ -25,6 +25,7 @@ EXCEPTIONS = {
     "worlds/live/guest/stub_image.py": ["sys.executable"],  # copies the binary
 }
 POOL = """
+import json  # Python 3.15 needs it for a pool, and this process will have the project on its path.
 import multiprocessing, os, sys
 from importlib.util import find_spec
 from simswarm.parallel.executor import create_process_pool

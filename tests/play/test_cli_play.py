@@ -97,6 +97,8 @@ def test_a_changed_recording_gets_a_warning(play):
 
 
 @pytest.mark.slow
+# pytest's workers have threads, which can't harm a child that starts another program at once.
+@pytest.mark.filterwarnings("ignore:.*use of forkpty:DeprecationWarning")
 def test_at_a_keyboard_the_clock_runs_and_ctrl_c_stops_only_the_command(tmp_path):
     command = ["-m", "simswarm", "play", "--terminal"]
     with pexpect.spawn(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from itertools import islice
-from os.path import commonprefix
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.completion import complete
@@ -146,7 +145,9 @@ class Console:
         start, candidates = complete(text, self._playground, self.keyboard.prompt.directory)
         if not candidates:
             return CompletedInput(text, candidates)
-        word = commonprefix(candidates)  # noqa: RUF071 - words are completed by character
+        word = candidates[0]
+        while not all(candidate.startswith(word) for candidate in candidates):
+            word = word[:-1]
         if len(candidates) == 1 and not word.endswith("/"):
             word += " "
         return CompletedInput(text[:start] + word, candidates)
