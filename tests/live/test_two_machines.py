@@ -250,14 +250,15 @@ def test_a_broken_local_build_fails_although_a_machine_has_an_older_one(
     near, broken = machines[0], images["ends"]
     run("sh", "-c", f"docker save {images['web']} | docker --host {near.url} load")
     near.docker("tag", images["web"], broken)
-    before = near.docker("images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}")
+    listing = ("images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}")
+    before = sorted(near.docker(*listing).splitlines())  # An image's tags come in any order.
     Path("build.yaml").write_text(BUILD.replace("IMAGE", broken))
     words = ["build.yaml", "--on", "near", "--swarm", "docker", "--format", "json"]
     assert simswarm(["live", "run", *words]) == 1, capsys.readouterr()
     recorded = json.loads(capsys.readouterr().out)["live"]["images"]
     built = run("docker", "inspect", "--format", "{{.Id}}", broken).strip()
     assert recorded == {broken: {"id": built, "source": "the local engine"}}
-    assert near.docker("images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}") == before
+    assert sorted(near.docker(*listing).splitlines()) == before
 
 
 @pytest.mark.soak
