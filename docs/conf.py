@@ -34,6 +34,7 @@ include_patterns = [
     "tools/tla/README.md",
     "tests/oracles/README.md",
 ]
+exclude_patterns = [".*", "build"]  # Sphinx would otherwise list every file of .venv and .git.
 
 extensions = ["myst_nb", "sphinx.ext.autodoc", "sphinx.ext.napoleon", "api_pages", "navigation"]
 myst_heading_anchors = 4  # for links to sections, such as README.md#extras

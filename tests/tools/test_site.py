@@ -34,7 +34,7 @@ def test_a_download_with_another_hash_is_refused(tmp_path, monkeypatch):
     package = Package("npm", "left-pad", "1.0.0", sha256(b"reviewed").hexdigest())
     (tmp_path / package.sha256).write_bytes(b"a damaged copy in the cache")
     with pytest.raises(BuildError, match=f"found {sha256(b'changed').hexdigest()}"):
-        fetch(package, tmp_path)
+        fetch([package], tmp_path)
 
 
 def test_a_teachers_lesson_comes_first_and_replaces_a_shipped_one(tmp_path):

@@ -6,12 +6,15 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal, NamedTuple
 
 LOCK_FILE = Path(__file__).with_name("downloads.lock")
+Registry = Literal["pypi", "npm"]
+REGISTRIES: tuple[Registry, ...] = ("pypi", "npm")
 
 
 class BuildError(Exception):
@@ -21,7 +24,7 @@ class BuildError(Exception):
 class Package(NamedTuple):
     """An entry of the lock file."""
 
-    registry: Literal["pypi", "npm"]
+    registry: Registry
     name: str
     version: str
     sha256: str
@@ -32,45 +35,57 @@ def read_packages() -> list[Package]:
     lock = tomllib.loads(LOCK_FILE.read_text("utf-8"))
     return [
         Package(registry, name, **pin)
-        for registry in ("pypi", "npm")
+        for registry in REGISTRIES
         for name, pin in lock[registry].items()
     ]
 
 
-def fetch(package: Package, cache: Path) -> Path:
-    """Return the path of a package's archive in `cache`, and download it if necessary.
+def fetch(packages: Sequence[Package], cache: Path) -> dict[Package, Path]:
+    """Return the path of each package's archive in `cache`, and download the missing ones.
 
     Raises:
-        BuildError: The download has failed, or doesn't have the locked hash.
+        BuildError: A download has failed, or doesn't have the locked hash.
     """
-    archive = cache / package.sha256
-    if archive.is_file() and _hash_file(archive) == package.sha256:
-        return archive
+    archives = {package: cache / package.sha256 for package in packages}
+    missing = [
+        package
+        for package, archive in archives.items()
+        if not archive.is_file() or _hash_file(archive) != package.sha256
+    ]
+    # pip and npm take longer to start than to download a package, so each is called only once.
+    for registry in REGISTRIES:
+        if wanted := [package for package in missing if package.registry == registry]:
+            _download(registry, wanted, cache)
+    return archives
+
+
+def _download(registry: Registry, packages: Sequence[Package], cache: Path) -> None:
     cache.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=cache) as directory:
-        run_program(_build_download_command(package, directory))
-        (downloaded,) = Path(directory).iterdir()
-        if (found := _hash_file(downloaded)) != package.sha256:
-            raise BuildError(
-                f"{package.name} {package.version}: expected the SHA-256 hash {package.sha256}, "
-                f"found {found}"
-            )
-        downloaded.replace(archive)
-    return archive
+        run_program(_build_download_command(registry, packages, directory))
+        for downloaded in sorted(Path(directory).iterdir()):
+            found = _hash_file(downloaded)
+            if found not in (package.sha256 for package in packages):
+                raise BuildError(
+                    f"{downloaded.name}: expected a SHA-256 hash of {LOCK_FILE.name}, found {found}"
+                )
+            downloaded.replace(cache / found)
 
 
-def _build_download_command(package: Package, directory: str) -> list[str]:
-    """Return a command that downloads one archive, and runs none of its code."""
-    if package.registry == "npm":
-        name = f"{package.name}@{package.version}"
-        return ["npm", "pack", "--ignore-scripts", "--pack-destination", directory, name]
+def _build_download_command(
+    registry: Registry, packages: Sequence[Package], directory: str
+) -> list[str]:
+    """Return a command that downloads archives, and runs none of their code."""
+    if registry == "npm":
+        names = (f"{package.name}@{package.version}" for package in packages)
+        return ["npm", "pack", "--ignore-scripts", "--pack-destination", directory, *names]
     lock = tomllib.loads(LOCK_FILE.read_text("utf-8"))
     return [
         *(sys.executable, "-m", "pip", "download", "--no-deps", "--only-binary=:all:"),
         f"--python-version={lock['python']}",
         *(f"--platform={platform}" for platform in lock["platforms"]),
         f"--dest={directory}",
-        f"{package.name}=={package.version}",
+        *(f"{package.name}=={package.version}" for package in packages),
     ]
 
 
