@@ -8,17 +8,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
+from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import Browser, Page, sync_playwright
 
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
+BROWSERS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The first one draws no window around a page, and so opens it with half the CPU time."""
+RUN_AXE = "async () => (await axe.run({ resultTypes: ['violations'] })).violations"
 
 
 def find_chromium() -> str | None:
     """Return the path of an installed Chromium or Chrome."""
-    return next(
-        filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None
-    )
+    return next(filter(None, map(shutil.which, BROWSERS)), None)
 
 
 @contextmanager
@@ -33,9 +34,16 @@ def open_chromium() -> Iterator[Browser]:
 
 
 def serious_findings(tab: Page) -> list[tuple[str, str]]:
-    violations = Axe().run(tab).response["violations"]
+    if not tab.evaluate("'axe' in window"):
+        tab.evaluate(AXE_SCRIPT)
     return [
         (violation["id"], violation["nodes"][0]["html"])
-        for violation in violations
+        for violation in tab.evaluate(RUN_AXE)
         if violation["impact"] in ("serious", "critical")
     ]
+
+
+def assert_accessible(tab: Page) -> None:
+    for scheme in ("light", "dark"):
+        tab.emulate_media(color_scheme=scheme)
+        assert serious_findings(tab) == [], scheme

@@ -30,8 +30,8 @@ COMMANDS = (
     "replay",
     "replay --to 2s",
     "trace",
-    "plot",
-    "plot --kind roles",
+    "plot --out tasks.csv",  # Rendering would take longer than all other commands together.
+    "plot --kind roles --out roles.csv",
     "diff",
     "view --out page.html",
 )
@@ -88,7 +88,7 @@ def test_a_foreign_part_is_left_alone(codes):
 @pytest.mark.slow
 def test_a_trace_that_is_one_endless_line_is_damaged(codes):
     ends = codes(**{"trace.ndjson.gz": gzip.compress(b"0" * 100_000_000)})
-    assert ends["trace"] == ends["plot"] == ends["diff"] == 2
+    assert ends["trace"] == ends["plot --out tasks.csv"] == ends["diff"] == 2
 
 
 @pytest.mark.parametrize("ending", [b"", b"\x01\0\0\0"], ids=["honest", "lying"])
@@ -143,7 +143,7 @@ def test_a_duplicate_part_is_refused(good, tmp_path, capsys):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "lock", [b"/etc/hostname", b"simswarm: 1\nstack: /etc/hostname\n", b"\xff", b"", b"[" * 5000]
+    "lock", [b"/etc/hostname", b"simswarm: 1\nstack: /etc/hostname\n", b"\xff", b"", b"[" * 500]
 )
 def test_a_locked_scenario_reads_no_other_file(codes, lock, capsys):
     ends = codes(**{"scenario.lock.yaml": lock})
@@ -160,7 +160,9 @@ def test_a_locked_scenario_reads_no_other_file(codes, lock, capsys):
     ],
 )
 def test_malformed_records_exit_with_2_or_are_shown(codes, line):
-    assert set(codes(**{"trace.ndjson.gz": gzip.compress(line + b"\n")}).values()) <= {0, 1, 2, 3}
+    rendering = [words.replace(".csv", ".svg") for words in COMMANDS]
+    ends = codes(only=rendering, **{"trace.ndjson.gz": gzip.compress(line + b"\n")})
+    assert set(ends.values()) <= {0, 1, 2, 3}
 
 
 @pytest.mark.slow

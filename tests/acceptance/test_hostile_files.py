@@ -67,6 +67,7 @@ def test_no_part_of_a_bundle_is_executed(trap, good, ends, tmp_path):
             for part, data in parts.items():
                 packed = gzip.compress(hostile) if name.endswith(".gz") else hostile
                 target.writestr(part, packed if part == name else data)
-        codes = {ends(command, other) for command in ("replay", "trace", "plot")}
+        commands = ("replay", "trace", "plot --out tasks.csv")
+        codes = {ends(*command.split(), other) for command in commands}
         assert 2 in codes or name.startswith("views/"), name
         assert codes <= {0, 2}

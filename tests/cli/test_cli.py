@@ -563,18 +563,17 @@ def test_wrong_variables_of_the_command_line_are_refused(cli, flags, message):
 
 
 @pytest.mark.slow
-def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsys):
+def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(cli, here):
     grid = "sweep: {seeds: 3..4, grid: {cluster.workers: [2]}, measure: [converged]}\n"
     (here / "late.yaml").write_text(SCENARIO.replace("14s", "1s") + grid)
     words = ["sweep", "late.yaml", "--set", "cluster.managers=1", "--out", "o", "--format", "json"]
-    done = subprocess.run(
-        [sys.executable, "-m", "simswarm", *words], capture_output=True, text=True, check=False
-    )
-    (failure,) = json.loads(done.stdout)["failures"]
+    _, out, err = cli(*words, "-j", "1")
+    (failure,) = json.loads(out)["failures"]
     heading = "FAIL  seeds 3, 4 with cluster.workers=2"
-    assert f"{heading}\nagain  {failure['again']}\n" in done.stderr
-    assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
-    assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
+    assert f"{heading}\nagain  {failure['again']}\n" in err
+    code, out, _ = cli(*shlex.split(failure["again"])[1:], "--format", "json")
+    assert code == 1
+    assert json.loads(out)["digest"] in (here / "o/runs.csv").read_text()
 
 
 @pytest.mark.slow

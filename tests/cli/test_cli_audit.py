@@ -17,6 +17,7 @@ from simswarm.analysis.audit.experiments import jobs
 from simswarm.analysis.audit.output.saving import save_generated_file
 from simswarm.cli.app import run
 from simswarm.scenario.shipped import get_shipped_directory
+from tests.analysis.audit.audited import share_runs
 from tests.serve.served import served
 
 DB = """\
@@ -48,7 +49,8 @@ def keys(said):
 
 
 @pytest.mark.slow
-def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
+def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys, monkeypatch):
+    share_runs(monkeypatch)
     shutil.copy(get_shipped_directory() / "teaching" / "shop.yml", "shop.yml")
     code, said = answer(capsys, "audit", "shop.yml", "--fix", "fixes.yml")
     five = [
@@ -79,13 +81,14 @@ def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
 @pytest.mark.slow
 def test_the_report_is_the_same_with_any_number_of_processes(capsys):
     _, said = answer(capsys, *AUDIT)
-    report = simswarm.audit("stack.yml", on="on.yaml", jobs=3)
+    report = simswarm.audit("stack.yml", on="on.yaml", jobs=2)
     (folder,) = Path(".simswarm/audit").glob("stack-*")
     assert report.to_json(folder) == said
 
 
 @pytest.mark.slow
-def test_only_new_findings_that_are_not_accepted_fail(capsys):
+def test_only_new_findings_that_are_not_accepted_fail(capsys, monkeypatch):
+    share_runs(monkeypatch)
     assert run([*AUDIT, "--against", "stack.yml"]) == 0
     pinned = "    deploy: {placement: {constraints: [node.hostname == m1]}}\n    volumes"
     Path("old.yml").write_text(DB.replace("    volumes", pinned))
@@ -162,7 +165,9 @@ def test_a_running_swarm_gives_its_nodes_and_names_the_one_with_the_data(capsys,
         (task,) = server.get("/tasks")
         host = server.get(f"/nodes/{task['NodeID']}")["Description"]["Hostname"]
         monkeypatch.setenv("DOCKER_HOST", server.host())
-        _, said = answer(capsys, "audit", "stack.yml", "--from-swarm", "--fix", "fixes.yml")
+        _, said = answer(
+            capsys, "audit", "stack.yml", "--from-swarm", "-j", "1", "--fix", "fixes.yml"
+        )
     assert ("managers", None) in keys(said)
     (label,) = said["findings"][0]["fix"]["labels"]
     assert f"--label-add {label}=true {host}\n" in Path("fixes.yml").read_text()
@@ -173,7 +178,7 @@ def test_several_stacks_are_audited_on_the_nodes_of_a_running_swarm(capsys, monk
     Path("swarm.yaml").write_text("simswarm: 1\ncluster: {managers: 1, workers: 1}\n")
     with served("swarm.yaml") as server:
         monkeypatch.setenv("DOCKER_HOST", server.host())
-        _, said = answer(capsys, "audit", "a=stack.yml", "b=stack.yml", "--from-swarm")
+        _, said = answer(capsys, "audit", "a=stack.yml", "b=stack.yml", "--from-swarm", "-j", "1")
     assert {("managers", None), ("data-left-behind", "a_db"), ("data-left-behind", "b_db")} <= set(
         keys(said)
     )

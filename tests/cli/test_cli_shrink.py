@@ -53,10 +53,14 @@ def test_a_failed_run_becomes_the_smallest_scenario_that_fails_alike(capsys):
 
 
 @pytest.mark.slow
-def test_a_shrunk_scenario_fails_the_same_way_again_and_in_another_process(capsys, folder):
+def test_a_shrunk_scenario_goes_to_stdout_and_fails_the_same_way_in_any_process(capsys, folder):
     assert run(["run", "late.yaml", "-q"]) == 1
+    capsys.readouterr()
     assert run(["shrink", "last", "--out", "small.yaml"]) == 0
-    text = (folder / "small.yaml").read_text()
+    text, told = capsys.readouterr()
+    assert text == (folder / "small.yaml").read_text()
+    assert "necessary" in told
+    assert run(["check", "small.yaml"]) == 0
     runs = [simswarm.run(text) for _ in range(3)]
     assert {found.verdict for found in runs} == {"fail"}
     (digest,) = {found.digest for found in runs}
@@ -66,17 +70,6 @@ def test_a_shrunk_scenario_fails_the_same_way_again_and_in_another_process(capsy
         done = subprocess.run(command, env=environment, capture_output=True, check=False)
         assert done.returncode == 1
         assert json.loads(done.stdout)["digest"] == digest
-
-
-@pytest.mark.slow
-def test_the_scenario_itself_goes_to_stdout(capsys, folder):
-    assert run(["run", "late.yaml", "-q"]) == 1
-    capsys.readouterr()
-    assert run(["shrink", "last", "--out", "small.yaml"]) == 0
-    out, told = capsys.readouterr()
-    assert out == (folder / "small.yaml").read_text()
-    assert "necessary" in told
-    assert run(["check", "small.yaml"]) == 0
 
 
 @pytest.mark.slow

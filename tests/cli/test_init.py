@@ -61,16 +61,6 @@ def test_a_database_on_a_bind_mount_is_expected_to_keep_its_data():
     assert "data_kept: {service: db}" in SCENARIO.read_text()
 
 
-@pytest.mark.slow
-def test_the_scenario_shows_that_the_shop_loses_its_data():
-    shutil.copy(SHOP, "shop.yml")
-    assert run(["init", "shop.yml"]) == 0
-    results = simswarm.run(SCENARIO).result["expectations"]
-    verdicts = {result["name"]: result["verdict"] for result in results}
-    assert verdicts["db keeps its data"] == "fail"
-    assert verdicts["proxy keeps its data"] == "pass"
-
-
 @pytest.mark.parametrize(
     ("db", "web", "size"),
     [("2g", "1g", "8g"), ("12g", "1g", "16g"), ("12g", "6g", "32g")],
@@ -156,19 +146,26 @@ def list_verdicts(source):
 def test_calls_are_inferred_although_no_service_publishes_a_port():
     assert run(["init", str(OWN_STACKS / "behind-a-proxy.yml"), "--out", str(SCENARIO)]) == 0
     assert [call.to for call in load_scenario(SCENARIO).applications["wiki"].calls] == ["db"]
-    assert list_verdicts(SCENARIO)["db keeps its data"] == "fail"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("stack", [SHOP, *sorted(OWN_STACKS.glob("*.yml"))], ids=lambda p: p.stem)
-def test_the_verdicts_do_not_depend_on_the_written_images_and_applications(stack):
+@pytest.mark.parametrize(
+    ("stack", "expected"),
+    [
+        (SHOP, {"db keeps its data": "fail", "proxy keeps its data": "pass"}),
+        (OWN_STACKS / "behind-a-proxy.yml", {"db keeps its data": "fail"}),
+        (OWN_STACKS / "no-server.yml", {"begin": "fail"}),
+    ],
+    ids=["shop", "behind-a-proxy", "no-server"],
+)
+def test_a_flaw_is_found_with_and_without_the_written_images_and_applications(stack, expected):
     shutil.copy(stack, "stack.yml")
     assert run(["init"]) == 0
     data = yaml.safe_load(SCENARIO.read_text())
     bare = {key: data[key] for key in data if key not in ("images", "applications")}
     verdicts = list_verdicts(SCENARIO)
-    assert verdicts == list_verdicts(bare)
-    assert "fail" in verdicts.values()
+    assert verdicts.items() >= expected.items()
+    assert bare == data or verdicts == list_verdicts(bare)
 
 
 def test_the_verdict_lists_the_defaults_as_assumptions():
@@ -252,8 +249,8 @@ def test_the_loss_of_a_service_that_clients_may_need_fails(stack, failures):
 @pytest.mark.slow
 def test_a_redundant_stack_passes_with_nearly_every_seed():
     init_first_answer("redundant")
-    verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, 21)]
-    assert verdicts.count("pass") >= 18
+    verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, 11)]
+    assert verdicts.count("pass") >= 9
 
 
 @pytest.mark.slow

@@ -19,7 +19,6 @@ from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.output.saving import save_generated_file, save_scenarios
 from simswarm.cli.app import COMMANDS, run
 from simswarm.files import userfiles
-from simswarm.lab import hashseed
 from simswarm.runner.results.journal import Journal
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -327,7 +326,7 @@ def test_a_journal_that_could_not_be_started_does_not_block_the_next_attempt(mon
 @pytest.mark.slow
 def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys, monkeypatch):
     # Pinning a hash seed would start an interpreter for each finding.
-    monkeypatch.setattr(hashseed, "run_in_subprocess", lambda play, *_: play())
+    monkeypatch.setattr("simswarm.lab.run.run_in_subprocess", lambda play, *_: play())
     tests = []
     for script in ("main.py", "ada/main.py", "main.py"):
         Path(script).write_text("raise RuntimeError('broken')\n")

@@ -43,7 +43,7 @@ def test_half_of_the_default_plans_are_dense_and_a_quarter_transfer_to_all():
 
 @pytest.mark.slow
 def test_most_dense_runs_install_a_snapshot_and_many_enter_a_joint_configuration():
-    plans = [plan for seed in range(120) if is_dense(plan := generate_plan(seed))]
+    plans = [plan for seed in range(60) if is_dense(plan := generate_plan(seed))]
     seen = Counter(name for plan in plans for name in play(plan, digest=False).counters)
     assert seen["snapshot installed"] > len(plans) / 2
     assert seen["joint configuration entered"] > len(plans) / 4

@@ -13,7 +13,9 @@ pytestmark = pytest.mark.usefixtures("raft_mutants")
 PLAIN = {"clients": 2, "think": 20, "fault_phase": 700, "keys": 1, "network": "slow"}
 """Its disks are slow: where a member is killed, writes are under way."""
 WITH_SNAPSHOTS = PLAIN | {"snapshot_every": 5, "snapshot_keep": 1, "segment_bytes": 200}
-SEALED = WITH_SNAPSHOTS | {"encrypted": True, "members": 1}
+ALONE = {"members": 1, "fault_phase": 450}
+"""A single member leads at once, so a shorter run is enough."""
+SEALED = WITH_SNAPSHOTS | ALONE | {"encrypted": True}
 
 
 def kill_at_every_effect(settings, node, lose, step=1):
@@ -31,7 +33,7 @@ def kill_at_every_effect(settings, node, lose, step=1):
 @pytest.mark.slow
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
 def test_one_member_alone_is_killed_at_every_effect(lose):
-    assert kill_at_every_effect(PLAIN | {"members": 1}, "m1", lose) > 60
+    assert kill_at_every_effect(PLAIN | ALONE, "m1", lose) > 60
 
 
 @pytest.mark.slow

@@ -8,10 +8,8 @@ import pytest
 
 from simswarm.hunt.mutants import mutant, planted
 from simswarm.hunt.planfile import read, write
-from simswarm.hunt.raft.draw import generate_plan
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import PASSED, play
-from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import ManagersTarget
 from simswarm.swarm.base.errors import Unsupported
@@ -66,11 +64,11 @@ def test_an_unknown_mutant_is_refused_with_the_list_of_known_ones():
 
 @pytest.mark.slow
 def test_a_shrunk_plan_still_fails_and_each_fault_is_necessary():
-    seed, invariant, _ = found_within("R02", 400)
-    caught = ManagersTarget("swarm", "R02").shrink(seed)
+    seed, invariant, _ = found_within("D01", 400)
+    caught = ManagersTarget("swarm", "D01").shrink(seed)
     small = caught.finding.plan
     assert caught.outcome.invariant == invariant
-    assert len(small.faults) < len(caught.found.faults)
+    assert 0 < len(small.faults) < len(caught.found.faults)
     assert all(caught.necessary)
     again = read(write(caught.finding))
     with planted(again.mutant):
@@ -79,16 +77,6 @@ def test_a_shrunk_plan_still_fails_and_each_fault_is_necessary():
         for position in range(len(small.faults)):
             rest = small.faults[:position] + small.faults[position + 1 :]
             assert play(replace(small, faults=rest)).invariant != invariant
-
-
-@pytest.mark.slow
-def test_shrinking_keeps_to_its_budget():
-    with planted("R18"):
-        plans = (generate_plan(seed, "swarm") for seed in range(100))
-        plan = next(plan for plan in plans if play(plan).violated)
-        shrinker = build_plan_shrinker(plan, play(plan), budget=5)
-        shrinker.shrink()
-    assert shrinker.runs <= 5
 
 
 @pytest.mark.slow

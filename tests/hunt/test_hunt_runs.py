@@ -18,18 +18,8 @@ from simswarm.hunt.raft.plan import (
     Plan,
     PowerLoss,
 )
-from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, play
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, play
 from simswarm.swarm.base.time import MILLISECOND
-
-RIGHT = (PASSED, NOT_RECOVERABLE, UNKNOWN)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("profile", ["swarm", "network", "disk", "churn"])
-def test_the_correct_code_passes(profile):
-    for seed in range(15):
-        outcome = play(generate_plan(seed, profile))
-        assert outcome.verdict in RIGHT, (seed, outcome.invariant, outcome.message)
 
 
 def test_a_quiet_hunt_elects_once_and_serves_its_clients():

@@ -160,15 +160,20 @@ def test_drawn_faults_are_known_by_their_ids():
 # ── the whole ────────────────────────────────────────────────────────────────────────────────
 
 
-def first_failure(hunted: SwarmTarget) -> int:
-    return next(seed for seed, outcome in hunted.run_seeds(range(1, 200)) if outcome.violated)
+FAILING_SEED = 5
+"""Known to find a failure of `TWO`."""
+
+
+def first_failure(hunted: SwarmTarget, first_seed: int = 1) -> int:
+    outcomes = hunted.run_seeds(range(first_seed, 200))
+    return next(seed for seed, outcome in outcomes if outcome.violated)
 
 
 @pytest.fixture(scope="module")
 def shrunk():
     """The first failure of `TWO`: as found, made small, and the texts on the way."""
     hunted, texts = target(), []
-    seed = first_failure(hunted)
+    seed = first_failure(hunted, FAILING_SEED)
     small = hunted.shrink(seed, lambda text, _: texts.append(text))
     return hunted.reproduce_failure(seed), small, texts
 
@@ -220,7 +225,7 @@ def test_shrinking_preserves_the_quorum(shrunk):
 @pytest.mark.slow
 def test_shrinking_keeps_to_its_budget():
     hunted = target()
-    scenario = hunted.scenario(first_failure(hunted))
+    scenario = hunted.scenario(first_failure(hunted, FAILING_SEED))
     shrinker = build_scenario_shrinker(scenario, run_scenario(scenario), budget=4)
     shrinker.shrink()
     assert shrinker.runs <= 4

@@ -18,6 +18,15 @@ from simswarm.swarm.base.time import SECOND
 from tests.report.viewer.track_states import states
 
 SHIPPED = list_shipped_scenarios()
+RUN_WITH_AVAILABILITY = (
+    "global-service",
+    "host-port-taken",
+    "leader-crash",
+    "restart-policy",
+    "rolling-update",
+    "wrong-constraint",
+)
+"""The scenarios that are run a second time, with an `availability` expectation for each service."""
 
 
 def test_lessons_are_numbered_without_gaps_and_ask_one_question():
@@ -67,15 +76,11 @@ def assert_table_plot_viewer_and_availability_agree(name, run):
     page.add(run.trace)
     lanes = dict(page.build(round(run.result["simulated_seconds"] * SECOND))["healthy"])
     assert lanes.keys() == impacts.keys()
-    # A window opens before the other things that happen at its first instant.
-    windows = {service: f"{t + 1}ns..end" for service, t in starts.items()}
-    expect = [
-        {"name": service, "availability": {"service": service, "min": 1, "during": window}}
-        for service, window in windows.items()
-    ]
-    until = f"{round(run.result['simulated_seconds'] * SECOND)}ns"
-    judged = simswarm.run(name, set={"expect": expect, "until": until}).result["expectations"]
-    available = {result["name"]: result["measured"] for result in judged}
+    available = {
+        service: count_fewest_healthy(run, service, start) for service, start in starts.items()
+    }
+    if name in RUN_WITH_AVAILABILITY:
+        assert measure_availability(name, run, starts) == available
 
     for service, impact in impacts.items():
         start = starts[service]
@@ -88,6 +93,27 @@ def assert_table_plot_viewer_and_availability_agree(name, run):
         line = next((line for line in table if line.split()[0] == service), None)
         if line is not None or impact["seconds_too_few"] or impact["seconds_too_many"]:
             assert f"  {impact['lowest']} of " in line
+
+
+def count_fewest_healthy(run, service, start):
+    """Return the minimum, from `start` on, of the count that `availability` reads."""
+    truth, counts = GroundTruth(), {start: 0}
+    for record in run.trace:
+        truth.on_record(record)
+        counts[max(record.t_ns, start)] = truth.healthy.get(service, 0)
+    return min(counts.values())
+
+
+def measure_availability(name, run, starts):
+    # A window opens before the other things that happen at its first instant.
+    windows = {service: f"{t + 1}ns..end" for service, t in starts.items()}
+    expect = [
+        {"name": service, "availability": {"service": service, "min": 1, "during": window}}
+        for service, window in windows.items()
+    ]
+    until = f"{round(run.result['simulated_seconds'] * SECOND)}ns"
+    judged = simswarm.run(name, set={"expect": expect, "until": until}).result["expectations"]
+    return {result["name"]: result["measured"] for result in judged}
 
 
 def assert_page_is_small_and_agrees_with_the_run(run):

@@ -47,9 +47,15 @@ def small(*lines: str, **fields):
     return load_scenario(SMALL + "\n".join(lines) + "\n", fields or None, runnable=True)
 
 
+@pytest.fixture(scope="module")
+def leader_crash():
+    return simswarm.run("leader-crash")
+
+
 @pytest.mark.slow
-def test_the_same_seed_gives_the_same_run_and_another_seed_another():
-    first, second, other = (simswarm.run("leader-crash", seed=seed) for seed in (7, 7, 8))
+def test_the_same_seed_gives_the_same_run_and_another_seed_another(leader_crash):
+    first = leader_crash
+    second, other = (simswarm.run("leader-crash", seed=first.seed + step) for step in (0, 1))
     assert first.digest == second.digest != other.digest
     assert first.result["trace_digest"] == second.result["trace_digest"]
     lines = [[record.line() for record in run.trace] for run in (first, second)]
@@ -84,21 +90,20 @@ def test_a_locked_scenario_is_the_same_run(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("at", [0.5, 20.2, 33.3, 70.0])
-def test_a_fork_without_an_event_is_the_same_run(at):
+def test_a_fork_without_an_event_is_the_same_run(at, leader_crash):
     scenario = load_scenario(SHIPPED["leader-crash"])
     same = fork_scenario(scenario, round(at * SECOND), [])
-    assert simswarm.run(same).digest == simswarm.run(scenario).digest
+    assert simswarm.run(same).digest == leader_crash.digest
 
 
 @pytest.mark.slow
-def test_a_fork_is_the_same_run_up_to_its_event():
+def test_a_fork_is_the_same_run_up_to_its_event(leader_crash):
     scenario = load_scenario(SHIPPED["leader-crash"])
-    run = simswarm.run(scenario)
     other = simswarm.run(fork_scenario(scenario, 25 * SECOND, ["crash: w2"]))
-    before = [[r.line() for r in done.trace if r.t_ns < 25 * SECOND] for done in (run, other)]
+    runs = leader_crash, other
+    before = [[r.line() for r in run.trace if r.t_ns < 25 * SECOND] for run in runs]
     assert before[0] == before[1]
     assert other.result["marks"]["fork"] == 25.0
-    assert not other.result["nodes"]["w2"]["up"]
     assert not other.result["nodes"]["w2"]["up"]
 
 
@@ -358,8 +363,8 @@ def test_a_deployed_stack_with_a_name_is_prefixed():
 
 
 @pytest.mark.slow
-def test_the_result_has_every_field_of_its_contract():
-    result = simswarm.run("leader-crash").result
+def test_the_result_has_every_field_of_its_contract(leader_crash):
+    result = leader_crash.result
     assert set(result) >= RESULT
     assert re.fullmatch(r"sha256:[0-9a-f]{64}", result["digest"])
     assert set(result["model"]) == {"card", "engine", "not_modelled", "assumptions"}

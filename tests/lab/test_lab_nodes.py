@@ -273,6 +273,8 @@ def test_a_node_that_uses_its_own_rng_is_reported_as_nondeterministic():
 
     class Moody(Forgetful):
         def step(self, given, now):
+            if isinstance(given, lab.Saved):
+                return super().step(given, now)
             return [*super().step(given, now), lab.Save((b"%d" % next(count),), file="diary")]
 
     report = lab.hunt(Moody, members=1, seeds=300)

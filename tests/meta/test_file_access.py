@@ -9,6 +9,8 @@ import pytest
 
 from tests.meta.package import modules
 
+Calls = list[tuple[str, ast.Call]]
+
 WRITING_METHODS = {
     *("write_text", "write_bytes", "touch", "mkdir", "unlink", "rmdir", "rename", "chmod"),
     *("symlink_to", "hardlink_to", "extractall", "dump_stats"),
@@ -80,7 +82,7 @@ OTHER_READERS = {
 }
 
 
-def calls(source: str) -> list[tuple[str, ast.Call]]:
+def calls(source: str) -> Calls:
     """Return all calls, with the names that imports stand for: `rmtree` is `shutil.rmtree`."""
     found, imported = [], {}
     for node in ast.walk(ast.parse(source)):
@@ -98,10 +100,10 @@ def dotted(node: ast.expr, imported: dict[str, str]) -> str:
     return imported.get(node.id, node.id) if isinstance(node, ast.Name) else ""
 
 
-def writers(source: str) -> set[str]:
+def writers(module_calls: Calls) -> set[str]:
     """Return the names of the calls that write, create or delete files by their paths."""
     found = set()
-    for name, call in calls(source):
+    for name, call in module_calls:
         method = name.rpartition(".")[2]
         is_judged_by_arguments = method in (*TAKE_A_FILE, *TAKE_A_MODE, "replace")
         given = (*call.args, *call.keywords) if is_judged_by_arguments else ()
@@ -141,29 +143,34 @@ def is_writing(name: str, method: str, arguments: list[str]) -> bool:
     ],
 )
 def test_the_search_finds_a_writer(line):
-    assert writers(line)
+    assert writers(calls(line))
+
+
+@pytest.fixture(scope="module")
+def calls_by_module() -> dict[str, Calls]:
+    return {module: calls(source) for module, source in modules().items()}
 
 
 @pytest.mark.slow
-def test_files_are_written_by_userfiles_alone():
+def test_files_are_written_by_userfiles_alone(calls_by_module):
     found = {
         module: unknown
-        for module, source in modules().items()
+        for module, module_calls in calls_by_module.items()
         if module != "files/userfiles.py"
-        if (unknown := writers(source) - OTHER_WRITERS.get(module, (set(), ""))[0])
+        if (unknown := writers(module_calls) - OTHER_WRITERS.get(module, (set(), ""))[0])
     }
     assert found == {}, "use write_file, replacing, appending, remove_file or make_folder"
 
 
 @pytest.mark.slow
-def test_the_files_of_a_scenario_are_read_by_named_files_alone():
+def test_the_files_of_a_scenario_are_read_by_named_files_alone(calls_by_module):
     found = {}
-    for module, source in modules().items():
+    for module, module_calls in calls_by_module.items():
         is_watched = module.startswith(
             ("scenario/", "docker/client/", "runner/", "serve/", "live/")
         )
         if is_watched and module != "scenario/text/files.py":
-            used = {name.rpartition(".")[2] for name, _ in calls(source)} & READING
+            used = {name.rpartition(".")[2] for name, _ in module_calls} & READING
             if unknown := used - OTHER_READERS.get(module, set()):
                 found[module] = unknown
     assert found == {}, "use NamedFiles.read, which warns of private files"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import runpy
 import shlex
 
 import pytest
@@ -11,14 +12,21 @@ import yaml
 from typer.core import TyperGroup
 from typer.main import get_command
 
+import simswarm
 from simswarm.cli.app import app, run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory
-from tests.console_examples import check_example, find_examples
+from tests.console_examples import check_example, check_output, find_examples
 from tools import pictures
 from tools.pictures import ROOT, write_examples
 
 DOCS = ROOT / "docs"
+README_SWEEP = [
+    example
+    for example in find_examples((ROOT / "README.md").read_text())
+    if example.command.startswith(("simswarm sweep ", "simswarm plot "))
+]
+"""The guide to sweeps has the same commands, so its test checks these examples too."""
 
 
 @pytest.mark.slow
@@ -42,7 +50,8 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     examples = find_examples(page)
     assert len(examples) == page.count("\n$ ") > 0
     for example in examples:
-        if not example.needs_docker:  # tests/live/test_readme.py runs these.
+        # tests/live/test_readme.py runs those that need Docker.
+        if not example.needs_docker and example not in README_SWEEP:
             check_example(example)
     assert "`simswarm view last`" in page
     assert run(["view", "last", "--out", "run.html"]) == 0
@@ -60,15 +69,19 @@ def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_guide_to_sweeps_prints_what_it_quotes(tmp_path, monkeypatch):
+def test_the_sweeps_print_what_their_guide_and_the_readme_quote(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     page = DOCS / "how-to/sweep.md"
     write_examples(page, tmp_path)
     examples = find_examples(page.read_text())
     assert len(examples) == page.read_text().count("\n$ ") > 0
-    for example in examples:
-        check_example(example)
+    outputs = {example.command: check_example(example) for example in examples}
+    scenario = (tmp_path / "outage.yaml").read_text()
+    assert f"{scenario}```" in (ROOT / "README.md").read_text()
+    assert README_SWEEP
+    for example in README_SWEEP:
+        check_output(example, outputs[example.command])
     assert (tmp_path / "loss.pdf").read_bytes().startswith(b"%PDF")
     grids = re.findall(r"`--grid (\S+)=(\S+)`", page.read_text())
     assert grids
@@ -78,14 +91,15 @@ def test_the_guide_to_sweeps_prints_what_it_quotes(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_recipes_for_experiments_print_what_their_guide_quotes(tmp_path, monkeypatch):
+def test_the_recipes_for_experiments_print_what_their_guide_quotes(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     page = DOCS / "how-to/experiments.md"
     write_examples(page, tmp_path)
     examples = find_examples(page.read_text())
     assert len(examples) == page.read_text().count("```python") > 0
     for example in examples:
-        check_example(example)
+        runpy.run_path(example.command.removeprefix("python "), run_name="__main__")
+        check_output(example, capsys.readouterr().out)
 
 
 @pytest.mark.parametrize("name", ["live.md", "validate.md"])
@@ -146,6 +160,10 @@ def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeyp
     monkeypatch.setattr(pictures, "PICTURES", tmp_path)
     monkeypatch.setenv("PATH", "")
     monkeypatch.setattr("sys.argv", ["pictures"])
+    sweep = simswarm.sweep
+    monkeypatch.setattr(
+        simswarm, "sweep", lambda name, seeds, grid: sweep(name, seeds=2, grid=grid)
+    )
     kept = [tmp_path / "viewer.png", tmp_path / "calls.png", tmp_path / "playground.png"]
     kept += [tmp_path / f"gallery-{name}.png" for name in pictures.PICTURED_DEMOS]
     for path in kept:

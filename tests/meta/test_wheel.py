@@ -26,18 +26,22 @@ from tests.meta.installation import (
 )
 from tests.paths import ROOT
 
+# Under another name, Hypothesis would take seconds to search these packages for constants.
+EXTRAS = "extras/site-packages"
+
 
 def test_the_wheel_excludes_the_development_tools():
     included = WheelBuilder(str(ROOT)).recurse_included_files()
     files = [Path(file.distribution_path) for file in included]
     assert Path("simswarm/scenarios/teaching/01-leader-crash.yaml") in files
+    assert Path("simswarm/py.typed") in files  # Without it, mypy ignores the package's types.
     assert {file.parts[0] for file in files} == {"simswarm"}
     assert [file for file in files if {"components", "benchmarks"} & {*file.parts}] == []
 
 
 @pytest.fixture(scope="module")
 def environment(tmp_path_factory) -> Path:
-    """Install the wheel in a new virtual environment; its `extras` directory isn't on the path."""
+    """Install the wheel in a new virtual environment; its `EXTRAS` directory isn't on the path."""
     environment = tmp_path_factory.mktemp("environment")
     venv.create(environment, symlinks=True)
     (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(environment), versions=["standard"])
@@ -46,8 +50,8 @@ def environment(tmp_path_factory) -> Path:
     packages = Path(sysconfig.get_path("purelib", "venv", {"base": str(environment)}))
     (installed,) = metadata.distributions(path=[str(packages)])
     link_dependencies(installed, packages)
-    (environment / "extras").mkdir()
-    link_dependencies(installed, environment / "extras", ("test", "lab", "serve", "play"))
+    (environment / EXTRAS).mkdir(parents=True)
+    link_dependencies(installed, environment / EXTRAS, ("test", "lab", "serve", "play"))
     return environment
 
 
@@ -86,11 +90,11 @@ def test_the_public_names_work_after_a_plain_install(environment, tmp_path):
 
 @pytest.mark.slow
 def test_the_other_public_names_work_with_their_extras(environment, tmp_path):
-    extras = str(environment / "extras")
+    extras = str(environment / EXTRAS)
     check_with_pytest(environment, tmp_path, "with_extras.py", PYTHONPATH=extras)
 
 
 @pytest.mark.slow
 def test_the_smoke_test_passes(environment):
-    extras = str(environment / "extras")
+    extras = str(environment / EXTRAS)
     run([environment / "bin/python", "tests/smoke.py"], ROOT, PYTHONPATH=extras)

@@ -210,5 +210,5 @@ until: 1ms
 
     with monkeypatch.context() as patched:
         patched.setattr("simswarm.runner.startup.describe_missed_join", lambda view: "")
-        seed = next(filter(hole_at_time_0, range(1, 100)))
+        seed = next(filter(hole_at_time_0, range(9, 100)))  # Seed 9 has a hole.
     assert hole_at_time_0(seed) == ""

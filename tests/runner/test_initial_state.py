@@ -23,6 +23,7 @@ def list_task_nodes(run: simswarm.Run) -> list[str]:
 @pytest.mark.parametrize("begin", ["", "begin: converged"])
 @pytest.mark.parametrize("availability", ["drain", "pause"])
 @pytest.mark.parametrize("section", ["cluster", "copy"])
+@pytest.mark.slow
 def test_an_unavailable_node_never_gets_a_task(begin, availability, section):
     nodes = f"m1: {{availability: {availability}}}"
     if section == "cluster":
@@ -66,6 +67,7 @@ def test_a_drained_node_does_not_count_as_capacity():
 
 
 @pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.slow
 def test_an_uneven_placement_in_a_copy_is_not_blamed_on_the_scheduler(seed):
     rest = "begin: converged\ncopy: {services: {web: {tasks: [m1, w2, m1]}}}"
     run = simswarm.run(build_scenario(rest=rest), seed=seed)

@@ -8,6 +8,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run as run_command
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, ScenarioError
+from simswarm.swarm.base.time import SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -56,7 +57,8 @@ def test_uneven_slices_give_the_result_of_a_whole_run(variant, tmp_path):
 
 
 @pytest.mark.parametrize("variant", ["plain", "traffic", "traffic-until", "nemesis"])
-def test_endless_processes_run_to_the_end_of_a_run_that_replays(variant, tmp_path):
+def test_endless_processes_run_to_the_end_of_a_run_that_replays(variant, tmp_path, monkeypatch):
+    monkeypatch.setattr("simswarm.runner.run_length.GRACE", 10 * SECOND)
     settings = (
         VARIANTS[variant]
         if "traffic" in variant
@@ -82,7 +84,7 @@ def test_endless_processes_run_to_the_end_of_a_run_that_replays(variant, tmp_pat
     env.process(scale())
     swarm.advance("3s")
     run = swarm.finish()
-    assert 25 <= run.until < 130
+    assert 25 <= run.until < 80
     assert run.until - 5 < sent[-1] < run.until
     assert_replays(swarm, run, tmp_path)
 

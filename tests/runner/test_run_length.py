@@ -95,6 +95,7 @@ def test_a_stuck_swarm_fails_after_a_minute(cause, within):
         {"memory": {"from": "1g", "to": "20g", "over": "10m"}},
     ],
 )
+@pytest.mark.slow
 def test_a_run_waits_for_the_first_crash_and_its_restart(new):
     deploy = {"replicas": 1, "update_config": {"order": "start-first"}}
     done = run(RELEASE, expect=[AVAILABLE], deploy=deploy, new=new)
@@ -108,6 +109,7 @@ def test_a_distant_crash_prolongs_nothing():
     assert get_end(done) < 40
 
 
+@pytest.mark.slow
 def test_a_run_follows_a_release_that_never_becomes_healthy():
     deploy = {"update_config": {"failure_action": "continue"}}
     assert (
@@ -215,6 +217,7 @@ def test_a_leader_that_has_just_booted_gets_the_whole_heartbeat_timeout():
     assert run(CRASH, reboot, cluster=cluster).verdict == "pass"
 
 
+@pytest.mark.slow
 def test_a_crash_loop_ends_at_the_same_time_if_a_caller_steps_into_it(monkeypatch):
     monkeypatch.setattr("simswarm.runner.run_length.LOOP_LIMIT", 60 * SECOND)
     whole = run(

@@ -54,6 +54,7 @@ JUNK = st.one_of(
 @example("a: &a [*a, *a]")
 @example("%YAML 1.1\n---\n")
 @example("? ? ?")
+@example("simswarm: 1\nexpect: [5]\n")
 @example("{" * 800)
 @example("- " * 800)
 @example("!!python/object/apply:os.system [x]\n")
@@ -112,7 +113,7 @@ def as_text(tree: Any) -> str:
 
 
 @pytest.mark.slow
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=30, deadline=None)
 @given(spoilt_trees())
 def test_corrupted_trees_load_or_are_refused(tree):
     judge(as_text(tree))

@@ -52,6 +52,7 @@ def leaves(data, path=""):
     return {key: value for part in parts for key, value in part.items()}
 
 
+@pytest.mark.slow
 def test_a_scenario_without_a_cluster_gets_what_its_stack_needs():
     scenario = load_scenario(DEMANDING)
     run = play(scenario)

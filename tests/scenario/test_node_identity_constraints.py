@@ -29,6 +29,7 @@ def test_check_warns_of_a_constraint_that_leaves_the_task_pending(constraint):
     "constraint",
     ["node.id==abcdef", "node.id!=abcdef", "node.ip==0.0.0.0/0", "Node.IP != 10.0.0.1"],
 )
+@pytest.mark.slow
 def test_a_run_with_such_a_constraint_neither_passes_nor_fails(constraint, running):
     expect = f"expect: [{{at_end: services.web.running == {running}}}]"
     run = simswarm.run(build_scenario(constraint) + expect)

@@ -1,19 +1,16 @@
 import os
 import shutil
 import subprocess
-from contextlib import closing
 
 import pytest
 
-from simswarm.testing import DockerSwarm
-from tests.serve.served import client_of
+from tests.serve.served import served_in_thread
 
 
 @pytest.fixture(scope="module")
 def server():
-    with closing(DockerSwarm(speed="max")) as swarm:
-        yield client_of(swarm)
-    assert [text for text in swarm.problems() if not text.startswith("a planned event")] == []
+    with served_in_thread() as running:
+        yield running
 
 
 @pytest.fixture(scope="session")

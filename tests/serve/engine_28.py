@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from tests.paths import DATA
 from tests.serve.recordings import masked
-from tests.serve.served import Served, served
+from tests.serve.served import Served, served_in_thread
 
 RECORDING = DATA / "engine-api-28.json.xz"
 HEADERS = ("Api-Version", "Builder-Version", "Swarm", "Content-Type")
@@ -228,7 +228,7 @@ def facts(path, answer):
 
 def differences():
     """Return each request whose answers differ, with what only the real and the own one have."""
-    with served("--set", "cluster={managers: 1, workers: 0, engine: '28'}") as server:
+    with served_in_thread(managers=1, workers=0, engine="28") as server:
         own = play(server, "docker", lambda seconds: server.advance(f"{seconds}s"))
     real, found = json.loads(lzma.decompress(RECORDING.read_bytes())), []
     for (method, path, *_), *pair in zip(requests(), real, own, strict=True):

@@ -1,4 +1,4 @@
-"""Helpers that send requests to a server, and start `simswarm serve` as a process."""
+"""Helpers that send requests to a server, and start one in a thread or as `simswarm serve`."""
 
 import http.client
 import json
@@ -11,6 +11,8 @@ import tempfile
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
+
+from simswarm.testing import DockerSwarm
 
 TIMEOUT = 120
 
@@ -96,8 +98,17 @@ def client_of(swarm):
 
 
 @contextmanager
+def served_in_thread(scenario=None, *, speed="max", **settings):
+    """Yield a server that starts faster than a process. A test may provoke failed events."""
+    with closing(DockerSwarm(scenario, speed=speed, **settings)) as swarm:
+        yield client_of(swarm)
+    problems = [text for text in swarm.problems() if not text.startswith("a planned event")]
+    assert not problems, problems
+
+
+@contextmanager
 def served(*options, speed="max"):
-    """Yield a server. It must end cleanly, and must not have logged an error."""
+    """Yield a `simswarm serve` process. It must end cleanly, and log no error."""
     # a socket's path has at most 108 bytes, too few for pytest's folders
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile("w+") as log:
         command = [sys.executable, "-m", "simswarm", "serve", "-v", "--format", "json"]

@@ -3,13 +3,13 @@
 import pytest
 
 import simswarm
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
 
 def test_an_address_that_a_client_advertises_is_recorded():
-    with served("--set", "cluster={formed: false, names: [boss, worker-2]}", speed="0") as server:
+    with served_in_thread(formed=False, names=["boss", "worker-2"], speed=0) as server:
         addresses = {"ListenAddr": "0.0.0.0", "AdvertiseAddr": "192.168.99.100"}
         server.post("/swarm/init", addresses)
         token = "$(docker swarm join-token -q worker)"

@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from tests.serve.served import client_of, served
+from tests.serve.served import client_of, served, served_in_thread
 
 STACKS = sorted(Path(__file__).with_name("stacks").glob("*.yml"))
 
@@ -144,7 +144,7 @@ def test_a_node_with_a_swarm_of_its_own_has_no_network_of_the_old_one(docker_swa
 
 @pytest.mark.slow
 def test_a_node_that_has_left_forgets_its_unlock_key():
-    with served("--no-swarm", "--set", "cluster.node.boot=0s") as server:
+    with served_in_thread(formed=False, node={"boot": "0s"}) as server:
         for autolock in (True, False):
             server.post("/swarm/init", {"ListenAddr": "0.0.0.0", "AutoLockManagers": autolock})
             server.inject(crash="m1")
@@ -157,7 +157,7 @@ def test_a_node_that_has_left_forgets_its_unlock_key():
 
 @pytest.mark.slow
 def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch, capsys):
-    with served("--set", "cluster.zones=[a, b]", "--set", "cluster.nodes.w2.cpus=1.5") as server:
+    with served_in_thread(zones=["a", "b"], nodes={"w2": {"cpus": 1.5}}) as server:
         server.inject(drain="w3")
         server.inject(promote="w1")  # so it is m4 in the copy
         lines = [f"docker stack deploy -c '{stack}' {stack.stem}" for stack in STACKS]

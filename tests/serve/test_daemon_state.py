@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
 def server():
-    with served("--set", "cluster.managers=1", "--set", "cluster.workers=1") as running:
+    with served_in_thread(managers=1, workers=1) as running:
         yield running
 
 

@@ -5,15 +5,14 @@ import time
 
 import pytest
 
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize(("engine", "order"), [("28", ["stop", "die"]), ("20.10", ["die", "stop"])])
 def test_the_order_of_stop_and_die_depends_on_the_engine(engine, order):
-    cluster = f"cluster={{managers: 1, workers: 0, engine: '{engine}'}}"
-    with served("--set", cluster, speed="0") as server:
+    with served_in_thread(managers=1, workers=0, engine=engine, speed=0) as server:
         for command in ("create -d --name web nginx", "update -d --force web"):
             server.inject(docker=f"service {command}")
             server.advance("20s")

@@ -12,7 +12,7 @@ from simswarm.live.from_swarm.snapshot import Snapshot, read_swarm
 from simswarm.live.from_swarm.swarm_copy import SwarmCopy
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def test_yaml_1_1_reads_the_same_words(folder):
 
 @pytest.mark.slow
 def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
-    with served(folder / "scenario.yaml") as server:
+    with served_in_thread(folder / "scenario.yaml") as server:
         server.advance("30s")
         container = server.get("/services/full")["Spec"]["TaskTemplate"]["ContainerSpec"]
     assert container["Args"] == ["redis", "--appendonly", "yes", "$A"]
@@ -67,7 +67,7 @@ def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
 
 def copy_served_swarm(tmp_path, monkeypatch):
     """Serve `real.yaml` for 45 s, write its copy beside it, and return the snapshot."""
-    with served(tmp_path / "real.yaml") as server:
+    with served_in_thread(tmp_path / "real.yaml") as server:
         server.advance("45s")
         monkeypatch.setenv("DOCKER_HOST", server.host())
         snapshot = read_swarm(None)

@@ -7,14 +7,14 @@ from urllib.parse import quote
 import pytest
 
 import simswarm
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
 def server():
-    with served("--set", "cluster.managers=1", "--set", "cluster.workers=0", speed="0") as server:
+    with served_in_thread(managers=1, workers=0, speed=0) as server:
         yield server
 
 

@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_bridge_on_the_subnet_of_an_overlay_rejects_its_tasks_until_it_is_removed():
     bridge = {"Name": "local", "IPAM": {"Config": [{"Subnet": "10.77.0.0/24"}]}}
-    with served("--set", "cluster.managers=1", "--set", "cluster.workers=0", speed="0") as server:
+    with served_in_thread(managers=1, workers=0, speed=0) as server:
         server.post("/networks/create", bridge)
         server.inject(docker="network create -d overlay --subnet 10.77.0.0/24 back")
         server.advance("1s")

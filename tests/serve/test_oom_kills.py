@@ -7,7 +7,7 @@ import pytest
 from simswarm.docker.units import parse_rfc3339
 from simswarm.swarm.base.time import SECOND
 from tests.paths import DATA
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
@@ -39,7 +39,7 @@ cluster: {managers: 1, workers: 0, engine: "20.10"}
 images: {"hog:8m": {memory: 8m}, "hog:64m": {memory: 64m}}
 stack: ./stack.yml
 """)
-    with served(str(path), speed="0") as server:
+    with served_in_thread(path, speed=0) as server:
         server.advance("40s")
         now = parse_rfc3339(server.get("/info")["SystemTime"])
         lines = server.get(f"/events?since=1&until={now // SECOND}.{now % SECOND:09}").splitlines()

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 FILE = {"Name": "/etc/app/a.conf", "UID": "0", "GID": "33", "Mode": 0o440}
 PORT = {"TargetPort": 53, "PublishedPort": 5353, "Protocol": "udp", "PublishMode": "host"}
@@ -23,7 +23,7 @@ def filters(**values):
 
 @pytest.fixture(scope="module")
 def server():
-    with served("--set", "cluster.managers=1", "--set", "cluster.workers=0") as running:
+    with served_in_thread(managers=1, workers=0) as running:
         running.post(
             "/networks/create", {"Name": "near", "IPAM": {"Config": [{"Subnet": "10.77.0.0/16"}]}}
         )
@@ -210,7 +210,7 @@ def small(tmp_path_factory):
     file = tmp_path_factory.mktemp("small") / "scenario.yaml"
     images = "{job: {command: [sleep, 5]}, tool: {entrypoint: [echo], command: [hello]}}"
     file.write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 1}}\nimages: {images}\n")
-    with served(file) as running:
+    with served_in_thread(file) as running:
         yield running
 
 

@@ -14,7 +14,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Event
 from simswarm.serve.session import MAX, Session
 from simswarm.swarm.base.time import SECOND
-from tests.serve.served import served
+from tests.serve.served import served, served_in_thread
 
 
 def test_at_max_time_stands_still_until_a_client_polls(server):
@@ -126,11 +126,12 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
             deploy={"stack": {"version": "3", "services": {"a": {"image": "a"}}}, "name": "x"}
         )
         server.inject(join="w9")
-        server.inject(crash="leader", at=f"{int(server.advance('5s')['time']) + 200}s")
-        server.advance("230s")
+        server.inject(crash="leader", at=f"{int(server.advance('5s')['time']) + 60}s")
+        server.advance("90s")
     again = simswarm.run(file)
     assert f"x-digest: {again.digest}\n" in file.read_text()
     assert (again.verdict, len(again.result["services"])) == ("pass", 9)
+    assert len(list(again.trace.records("process.crash"))) == 1
     calls = (event.call.request for event in again.scenario.events if event.call)
     assert all(b"hunter2" not in getattr(getattr(call, "spec", ""), "data", b"") for call in calls)
     assert file.stat().st_mode & 0o777 == 0o600
@@ -202,7 +203,7 @@ def test_a_session_with_random_faults_replays():
 
 @pytest.mark.slow
 def test_a_node_that_is_down_keeps_its_id_and_the_records_of_its_tasks():
-    with served() as server:
+    with served_in_thread() as server:
         server.create("web", replicas=6)
         server.converge()
         server.inject(crash="m3")

@@ -1,4 +1,4 @@
-"""The real Traefik, polling `simswarm serve`, finds the backends that the model predicts.
+"""The real Traefik, polling a served swarm, finds the backends that the model predicts.
 
 Traefik runs in a network namespace of its own, so it can't reach anything but the Unix sockets.
 It is available from conda-forge: `micromamba create -p DIR -c conda-forge traefik`.
@@ -21,7 +21,7 @@ from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model.applications import Resolve
 from simswarm.scenario.programs.polling import Poller
 from simswarm.scenario.programs.services import Services
-from tests.serve.served import served
+from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
 
@@ -81,7 +81,7 @@ def swarm(tmp_path):
     if subprocess.run(["unshare", "-n", "true"], capture_output=True).returncode:
         pytest.skip("needs the permission to create a network namespace")
     (tmp_path / "swarm.yaml").write_text(json.dumps(build_scenario(BACKENDS)))
-    with served(tmp_path / "swarm.yaml", speed="0") as server:
+    with served_in_thread(tmp_path / "swarm.yaml", speed=0) as server:
         server.converge()
         yield server
 

@@ -1,5 +1,7 @@
 """A test can't pass if one of its swarm's actions never took effect."""
 
+from xml.etree import ElementTree
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -61,19 +63,13 @@ def test_caught_failures_needless_repairs_and_a_final_fault_are_not_reported():
     assert swarm.find_ineffective_actions() == {}
 
 
-@pytest.mark.slow
-def test_the_plugin_fails_a_test_whose_fault_had_no_effect(pytester):
-    pytester.makepyfile("def test_it(new_swarm): new_swarm(1, 0).partition('m1')")
-    result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["*may_fail=True*", "event 1 (partition): *has no effect*"])
-
-
 @given(workers=st.sampled_from([0, 1]))
 @settings(database=None, deadline=None)
 def test_a_fault_may_miss_in_some_hypothesis_examples(new_swarm, workers):
     new_swarm(1, workers).partition("m1")
 
+
+MISSES = "def test_it(new_swarm): new_swarm(1, 0).partition('m1')"
 
 ALWAYS_MISSES = """
 from hypothesis import given, settings, strategies as st
@@ -83,14 +79,6 @@ from hypothesis import given, settings, strategies as st
 def test_it(new_swarm, seed):
     new_swarm(1, 0, seed).partition("m1")
 """
-
-
-@pytest.mark.slow
-def test_a_fault_that_misses_in_every_hypothesis_example_fails_the_test(pytester):
-    pytester.makepyfile(ALWAYS_MISSES)
-    result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["event 1 (partition) had no effect in any example; *"])
 
 
 MACHINE_MISSES = """
@@ -113,14 +101,6 @@ TestMachine.settings = settings(SETTINGS, max_examples=3, stateful_step_count=3,
 """
 
 
-@pytest.mark.slow
-def test_a_rule_that_misses_in_every_example_fails_a_machine(pytester):
-    pytester.makepyfile(MACHINE_MISSES)
-    result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["event 1 (partition) had no effect in any example; *"])
-
-
 EARLY_VIOLATION = """
 from hypothesis import given, settings, strategies as st
 from simswarm.swarm.raft.raft import Raft
@@ -136,11 +116,19 @@ def test_it(new_swarm, seed):
 
 
 @pytest.mark.slow
-def test_a_violation_in_an_earlier_hypothesis_example_fails_the_test(pytester):
-    pytester.makepyfile(EARLY_VIOLATION)
-    result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["*the swarm violated an invariant*"])
+def test_the_plugin_fails_tests_with_an_ineffective_fault_or_an_earlier_violation(pytester):
+    in_no_example = ["event 1 (partition) had no effect in any example; *"]
+    cases = {
+        "test_plain": (MISSES, ["*may_fail=True*", "event 1 (partition): *has no effect*"]),
+        "test_given": (ALWAYS_MISSES, in_no_example),
+        "test_machine": (MACHINE_MISSES, in_no_example),
+        "test_violation": (EARLY_VIOLATION, ["*the swarm violated an invariant*"]),
+    }
+    pytester.makepyfile(**{module: source for module, (source, _) in cases.items()})
+    pytester.runpytest_subprocess("--junitxml=report.xml").assert_outcomes(failed=len(cases))
+    for test in ElementTree.parse(pytester.path / "report.xml").iter("testcase"):
+        _, lines = cases[test.get("classname").partition(".")[0]]
+        pytest.LineMatcher(test.findtext("failure").splitlines()).fnmatch_lines(lines)
 
 
 def test_the_argument_mutant_is_refused_with_a_hint(new_swarm):

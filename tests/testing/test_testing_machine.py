@@ -54,8 +54,17 @@ def events(text):
 
 
 @pytest.mark.slow
-def test_a_correct_swarm_passes():
-    run_state_machine_as_test(SwarmMachine, settings=QUICK)
+def test_a_correct_swarm_passes_and_the_scenarios_of_the_machine_reproduce_it():
+    reproduced = []
+
+    class Replayed(SwarmMachine):
+        def teardown(self):
+            super().teardown()
+            if len(reproduced) < 15:
+                reproduced.append(self.swarm.replay(self.scenario_text())[1])
+
+    run_state_machine_as_test(Replayed, settings=QUICK)
+    assert reproduced == [True] * 15
 
 
 @pytest.mark.soak
@@ -135,20 +144,6 @@ def test_the_state_machine_is_deterministic(monkeypatch):
     run_state_machine_as_test(Watched, settings=quick)
     assert seen == first
     assert len({text for text, _ in seen}) > 5
-
-
-@pytest.mark.slow
-def test_scenarios_of_the_machine_reproduce_its_swarms():
-    kept = []
-
-    class Kept(SwarmMachine):
-        def teardown(self):
-            super().teardown()
-            kept.append(self.swarm.replay(self.scenario_text())[1])
-
-    run_state_machine_as_test(Kept, settings=settings(QUICK, max_examples=15))
-    assert kept
-    assert all(kept)
 
 
 @pytest.mark.slow

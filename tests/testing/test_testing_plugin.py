@@ -6,12 +6,14 @@ import re
 import shlex
 import subprocess
 import sys
+from contextlib import chdir
 from importlib.metadata import entry_points
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
+from simswarm.cli.app import run as run_cli
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft.plan import Plan
 from simswarm.testing.items import _parse_seeds as seeds_of
@@ -144,9 +146,19 @@ def shell(folder, command):
     return subprocess.run(program, cwd=folder, capture_output=True, text=True, check=False)
 
 
-def verify_bundle(folder, look):
+def run_simswarm(folder, command):
+    """Run a `simswarm` command of a report in this process, and return its exit code."""
+    program, *words = shlex.split(command)
+    assert program == "simswarm"
+    with chdir(folder):
+        return run_cli(words)
+
+
+def verify_bundle(folder, look, capsys):
     """Replay the bundle that a `look` line names, and return the output."""
-    return shell(folder, look.replace(" view ", " replay ") + " --verify").stdout
+    capsys.readouterr()
+    run_simswarm(folder, look.replace(" view ", " replay ") + " --verify")
+    return capsys.readouterr().out
 
 
 def run(folder, options=""):
@@ -232,17 +244,16 @@ def test_runs_are_not_shared_between_tests(house):
 
 
 @pytest.mark.slow
-def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house):
+def test_a_failure_shows_the_cause_and_how_to_reproduce_and_view_it(house, capsys):
     path, again, look = house.three("test_web")
     assert "crash: leader" in (house.folder / path).read_text()
-    assert shell(house.folder, f"simswarm run {path}").returncode == 0  # the assertion is pytest's
+    assert run_simswarm(house.folder, f"simswarm run {path}") == 0  # the assertion is pytest's
     assert "the replay shows only the run" in house.section("test_web")
     repeated = shell(house.folder, again)
     assert repeated.returncode == 1
     assert "nobody leads" in repeated.stdout
-    looked = shell(house.folder, look + " --out page.html")
-    assert looked.returncode == 0, looked.stderr
-    assert "identical" in verify_bundle(house.folder, look)
+    assert run_simswarm(house.folder, look + " --out page.html") == 0
+    assert "identical" in verify_bundle(house.folder, look, capsys)
     assert f"simswarm: 5 failed runs saved in {house.folder}" in house.text
 
 
@@ -270,12 +281,12 @@ def test_the_report_lists_every_failure(house):
 
 
 @pytest.mark.slow
-def test_a_failed_scenario_is_its_own_falsifying_one(house):
+def test_a_failed_scenario_is_its_own_falsifying_one(house, capsys):
     path, again, look = house.three("bad[seed4]")
     assert path == "bad.swarm.yaml"
     assert again == "simswarm run bad.swarm.yaml --seed 4"
-    assert shell(house.folder, again).returncode == 1
-    assert "identical" in verify_bundle(house.folder, look)
+    assert run_simswarm(house.folder, again) == 1
+    assert "identical" in verify_bundle(house.folder, look, capsys)
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The front page and the API pages work both in the repository and on the published site."""
+"""The front page, the gallery and the API pages work in the repository and on the site."""
 
 from __future__ import annotations
 
@@ -11,10 +11,14 @@ import sys
 import pytest
 import yaml
 
-from tools.pictures import ROOT
+import simswarm
+from simswarm.scenario.loading.load import load_scenario
+from tools import gallery
+from tools.pictures import PICTURED_DEMOS, ROOT
 
 API_PAGES = sorted((ROOT / "docs/reference/api").glob("*.md"))
 LINKED_NAME = re.compile(r"^- \[`(\w+)`\]\((\S+)\)$", re.MULTILINE)
+GALLERY_NAME = re.compile(r"^- \[.+\]\(\S+\) `(\S+)`", re.MULTILINE)
 GUIDES = re.findall(
     r"^\| \*\*\[[^]]+\]\((\S+)\.md\)", (ROOT / "docs/README.md").read_text(), re.MULTILINE
 )
@@ -22,10 +26,12 @@ GUIDES = re.findall(
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    """Build the front page, the guides and one API page."""
+    """Build the front page, the guides, the gallery and one API page."""
     directory = tmp_path_factory.mktemp("site")
     sphinx = [sys.executable, "-m", "sphinx", "--quiet", "--conf-dir", ROOT / "docs"]
-    pages = "include_patterns=README.md,docs/how-to/*.md,docs/reference/api/store.md"
+    pages = (
+        "include_patterns=README.md,docs/how-to/*.md,docs/gallery.md,docs/reference/api/store.md"
+    )
     workflow = {"GITHUB_SERVER_URL": "https://example.org", "GITHUB_REPOSITORY": "us/simswarm"}
     command = [*sphinx, "--define", pages, ROOT, directory]
     subprocess.run(command, check=True, capture_output=True, env=os.environ | workflow)
@@ -62,8 +68,33 @@ def test_a_guide_to_the_playground_links_to_it(site, guide):
 def test_the_sidebar_shows_the_five_guides_and_folds_the_others(site):
     html = (site / "README.html").read_text()
     entries = re.findall(r'class="toctree-l(\d)[^>]*><a [^>]*href="docs/(\S+)\.html"', html)
-    assert [page for level, page in entries if level == "1"] == GUIDES
+    assert [page for level, page in entries if level == "1"] == [*GUIDES, "gallery"]
     assert entries.count(("2", "how-to/playground")) == 1
+
+
+@pytest.mark.slow
+def test_every_title_and_picture_of_the_gallery_links_to_the_viewer_page_of_its_demo(
+    site, monkeypatch
+):
+    # One short run replaces all others, which would take half a minute.
+    short_run = simswarm.run("jobs")
+    simulated = []
+
+    def run(path):
+        simulated.append(load_scenario(path).name)
+        return short_run
+
+    monkeypatch.setattr(simswarm, "run", run)
+    gallery.write_gallery(site)
+
+    html = (site / "docs" / "gallery.html").read_text()
+    links = re.findall(r'<li><p><a href="([^"]+)">', html)
+    names = GALLERY_NAME.findall((ROOT / "docs/gallery.md").read_text())
+    assert sorted(simulated) == sorted(names)
+    for name, link in zip(names, links, strict=True):
+        assert f"simswarm run {name} --seed 1" in (site / "docs" / link).read_text()
+    pictured = re.findall(r'<a href="gallery/(\S+)\.html"><img [^>]*/gallery-(\S+)\.png"', html)
+    assert pictured == [(name, name) for name in PICTURED_DEMOS]
 
 
 @pytest.mark.parametrize("page", API_PAGES, ids=lambda page: page.stem)

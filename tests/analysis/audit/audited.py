@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from concurrent.futures import Executor, Future
+from functools import cache
 from pathlib import Path
+from unittest.mock import patch
+
+import pytest
 
 from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.fixes.trials import try_proposals
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
@@ -35,3 +40,30 @@ def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> Audit
 
 def audited(folder: Path, services: dict, version="3.9", **scenario) -> Report:
     return Auditor(InProcess()).audit(subject_of(folder, services, version, **scenario))
+
+
+def diagnose(audit_input: AuditInput, against: AuditInput | None = None) -> Report:
+    """Audit a stack without the trials of its fixes, which would double the time.
+
+    The report has every finding, and the advice for those that no override can fix. It never has a
+    fix or an override, so it can't show that one is withheld.
+    """
+
+    def keep_only_advice(runner, setup, results, proposals):
+        advice = {key: proposal for key, proposal in proposals.items() if not proposal.keys}
+        return try_proposals(runner, setup, results, advice)
+
+    with patch("simswarm.analysis.audit.auditor.try_proposals", keep_only_advice):
+        return Auditor(InProcess()).audit(audit_input, against)
+
+
+def diagnosed(folder: Path, services: dict, **scenario) -> Report:
+    """Like `audited`, but without fixes; see `diagnose`."""
+    return diagnose(subject_of(folder, services, **scenario))
+
+
+def share_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the `audit` commands of one test run each experiment only once, in this process."""
+    pool = InProcess()
+    pool.submit = cache(pool.submit)
+    monkeypatch.setattr("simswarm.parallel.executor.open_workers", lambda *_, **__: pool)

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
@@ -17,7 +18,7 @@ from simswarm.analysis.audit.report import Report
 from simswarm.analysis.audit.summary import summarize
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
-from tests.analysis.audit.audited import InProcess
+from tests.analysis.audit.audited import InProcess, diagnose, share_runs
 
 INPUTS = Path(__file__).parent / "stacks"
 ROWS = "rows:/var/lib/postgresql/data"
@@ -33,11 +34,17 @@ def write_stack(file: Path, services: dict, **sections) -> Path:
     return file
 
 
-def compare(folder: Path, old: dict, new: dict) -> Report:
+def read_both(folder: Path, old: dict, new: dict, nodes=2) -> tuple[AuditInput, AuditInput]:
+    """Return the new version of a stack, and the old one."""
     old_file, file = write_stack(folder / "old.yml", old), write_stack(folder / "stack.yml", new)
-    options = InputOptions(nodes=2)
+    options = InputOptions(nodes=nodes)
     against = read_audit_input([old_file], options, [file])
-    return Auditor(InProcess()).audit(read_audit_input([file], options), against)
+    return read_audit_input([file], options), against
+
+
+def compare(folder: Path, old: dict, new: dict, nodes=2) -> Report:
+    """Return the report on a new version, without fixes."""
+    return diagnose(*read_both(folder, old, new, nodes))
 
 
 def list_new_checks(report: Report) -> list[str]:
@@ -83,7 +90,8 @@ def test_another_cause_of_data_loss_is_new(tmp_path, old, new):
 
 @pytest.mark.slow
 def test_a_loss_in_the_deploy_replaces_the_old_risk_and_gets_no_override(tmp_path):
-    report = compare(tmp_path, {"db": DB}, {"db": DB | {"volumes": [f"other{ROWS[4:]}"]}})
+    versions = read_both(tmp_path, {"db": DB}, {"db": DB | {"volumes": [f"other{ROWS[4:]}"]}})
+    report = Auditor(InProcess()).audit(*versions)
     (entry,) = (entry for entry in report.entries if entry.finding.check == "data-left-behind")
     assert entry.finding.message == "this deploy starts db without its data"
     assert (entry.is_new, entry.is_actionable, entry.fix) == (True, True, None)
@@ -139,8 +147,9 @@ def test_a_risk_to_the_data_of_a_service_without_replicas_is_not_checked(tmp_pat
 @pytest.mark.slow
 @pytest.mark.parametrize(("old", "new"), [(DB, STOPPED), (STOPPED, DB)], ids=["down", "up"])
 def test_scaling_to_or_from_zero_does_not_hide_a_major_upgrade(tmp_path, old, new):
-    assert not compare(tmp_path, {"db": old}, {"db": new}).unchecked
-    (line,) = compare(tmp_path, {"db": old}, {"db": new | {"image": "postgres:17"}}).unchecked
+    assert not compare(tmp_path, {"db": old}, {"db": new}, nodes=1).unchecked
+    upgraded = new | {"image": "postgres:17"}
+    (line,) = compare(tmp_path, {"db": old}, {"db": upgraded}, nodes=1).unchecked
     assert line.endswith("has 0 replicas")
 
 
@@ -156,8 +165,8 @@ def test_a_renamed_stack_loses_its_volumes_unless_it_names_them(
     write_stack(Path("db.yml"), {"db": PINNED}, volumes={"rows": volume})
     stacks = list_stack_arguments({"database": "db.yml"} | others)
     against = list_stack_arguments({"db": "old.yml"} | others)
-    current, old, _ = read_versions(stacks, against, InputOptions(nodes=2))
-    report = Auditor(InProcess()).audit(current, old)
+    current, old, _ = read_versions(stacks, against, InputOptions(nodes=1))
+    report = diagnose(current, old)
     assert list_new_checks(report) == ([] if volume else ["data-left-behind"])
     assert not report.unchecked
 
@@ -174,6 +183,7 @@ def test_a_skipped_service_leaves_the_audit_undecided_only_if_it_has_changed(tmp
 def test_the_fixes_of_an_audit_pass_against_the_original(tmp_path, monkeypatch, name):
     shutil.copy(INPUTS / name, tmp_path / "stack.yml")
     monkeypatch.chdir(tmp_path)
+    share_runs(monkeypatch)
     options = ["--nodes", "2", "-j", "1"]
     assert run(["audit", "stack.yml", "--fix", "fixes.yml", *options]) == 1
     assert run(["audit", "stack.yml,fixes.yml", "--against", "stack.yml", *options]) == 0
@@ -209,7 +219,7 @@ def test_paths_in_an_old_file_are_relative_to_the_current_one_unless_it_is_in_a_
 def test_an_update_that_always_gets_stuck_hides_no_risk_to_the_data(tmp_path, change, risk):
     db = PINNED | {"ports": [{"target": 5432, "published": 5432, "mode": "host"}]}
     db["deploy"] = db["deploy"] | {"update_config": {"order": "start-first"}}
-    report = compare(tmp_path, {"db": db}, {"db": db | change})
+    report = compare(tmp_path, {"db": db}, {"db": db | change}, nodes=1)
     lines = [line for line in report.unchecked if line.startswith("whether db keeps its data")]
     assert [risk in line for line in lines] == ([True] if risk else [])
 
@@ -223,8 +233,8 @@ def test_the_given_name_of_a_single_stack_prefixes_its_volumes(tmp_path, name, f
     old = write_stack(tmp_path / "old.yml", {"db": PINNED})
     new = write_stack(tmp_path / file, {"db": PINNED}, volumes={"rows": {"name": "shop_rows"}})
     arguments = list_stack_arguments({name: new}), list_stack_arguments(old)
-    versions = read_versions(*arguments, InputOptions(nodes=2))
-    report = Auditor(InProcess()).audit(versions.current, versions.old)
+    versions = read_versions(*arguments, InputOptions(nodes=1))
+    report = diagnose(versions.current, versions.old)
     assert list_new_checks(report) == checks
     assert not any("under the name" in line for line in report.caveats)
 

@@ -28,9 +28,8 @@ def test_readers_do_not_widen_the_pin_of_a_single_writer(tmp_path, mount, nodes)
 @pytest.mark.slow
 def test_the_restart_fix_removes_the_limit_and_repeats_the_failures(tmp_path, monkeypatch):
     deploy = {"replicas": 2, "restart_policy": {"max_attempts": 3}}
-    subject = subject_of(
-        tmp_path, {"app": {"image": "shop:1", "command": WORKER, "deploy": deploy}}
-    )
+    app = {"image": "shop:1", "command": WORKER, "deploy": deploy}
+    subject = subject_of(tmp_path, {"app": app}, cluster={"managers": 1, "workers": 0})
     runner = ExperimentRunner(InProcess())
     results = runner.run_all(prepare_results(subject), "")
     key = ("never-restarted", "app")

@@ -8,7 +8,7 @@ from simswarm.analysis.audit.checks.releases import advise_on_stuck_update
 from simswarm.analysis.audit.experiments.setup import build_setup
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.summary import summarize
-from tests.analysis.audit.audited import audited, subject_of
+from tests.analysis.audit.audited import diagnosed, subject_of
 
 WEB = {"image": "nginx:1.27"}
 FILES = {"image": "shop:1", "volumes": ["data:/files"]}
@@ -34,14 +34,14 @@ def test_only_the_counts_that_a_described_cluster_omits_are_assumed(tmp_path, cl
 
 @pytest.mark.slow
 def test_a_default_node_count_is_named_by_the_verdict(tmp_path):
-    report = audited(tmp_path, {"web": WEB}, cluster={"workers": 0})
+    report = diagnosed(tmp_path, {"web": WEB}, cluster={"workers": 0})
     assert any("cluster.managers=3" in caveat for caveat in report.caveats)
 
 
 @pytest.mark.slow
 def test_more_room_is_advised_only_after_a_pin_for_local_data(tmp_path):
     cluster = {"managers": 3, "workers": 0, **ONE_LARGE_NODE}
-    report = audited(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
+    report = diagnosed(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
     (entry,) = (entry for entry in report.entries if entry.finding.check == "no-room")
     assert "first pin app" in entry.advice
 
@@ -63,7 +63,7 @@ def test_only_a_task_that_can_leave_its_data_needs_a_pin_first(tmp_path, service
 @pytest.mark.slow
 def test_a_lost_quorum_is_not_called_the_only_cause_of_a_downtime(tmp_path):
     cluster = {"managers": 1, "workers": 1, **ONE_LARGE_NODE}
-    report = audited(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
+    report = diagnosed(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
     lines = TextReport(report, summarize(report), None).format_body()
     (line,) = (line for line in lines if line.startswith("Swarm can't move app"))
     assert "only" not in line
@@ -72,7 +72,7 @@ def test_a_lost_quorum_is_not_called_the_only_cause_of_a_downtime(tmp_path):
 @pytest.mark.slow
 def test_failed_requests_of_a_running_service_are_not_called_a_period(tmp_path):
     web = WEB | {"ports": ["80:80"], "deploy": {"replicas": 3}}
-    report = audited(tmp_path, {"web": web}, cluster=ONE_NODE)
+    report = diagnosed(tmp_path, {"web": web}, cluster=ONE_NODE)
     (finding,) = (item for item in report.findings if item.check == "deploy-loses-requests")
     assert "fails as many requests as it gets in " in finding.message
 
@@ -81,6 +81,6 @@ def test_failed_requests_of_a_running_service_are_not_called_a_period(tmp_path):
 def test_the_advice_for_a_missing_bind_source_mentions_folders(tmp_path):
     web = WEB | {"volumes": ["/etc/localtime:/etc/localtime:ro"]}
     cluster = ONE_NODE | {"nodes": {"m1": {"folders": ["/srv"]}}}
-    report = audited(tmp_path, {"web": web}, cluster=cluster)
+    report = diagnosed(tmp_path, {"web": web}, cluster=cluster)
     (entry,) = report.entries
     assert "/etc/localtime to cluster.nodes.m1.folders" in entry.advice

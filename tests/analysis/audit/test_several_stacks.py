@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.experiments.kinds import Baseline
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
@@ -17,7 +16,7 @@ from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
-from tests.analysis.audit.audited import InProcess
+from tests.analysis.audit.audited import diagnose, share_runs
 from tests.analysis.audit.fixes.test_fixes import propose
 
 DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
@@ -55,7 +54,7 @@ def starts(audit_input):
 
 
 def find(audit_input, check):
-    findings = Auditor(InProcess()).audit(audit_input).findings
+    findings = diagnose(audit_input).findings
     return [finding for finding in findings if finding.check == check]
 
 
@@ -244,7 +243,8 @@ def test_stacks_compete_for_the_capacity_of_nodes():
 
 
 @pytest.mark.slow
-def test_each_stack_gets_an_override_with_which_the_next_audit_passes(capsys):
+def test_each_stack_gets_an_override_with_which_the_next_audit_passes(capsys, monkeypatch):
+    share_runs(monkeypatch)
     write(wiki=stack({"db": DB}), forum=stack({"db": DB}))
     options = ["--nodes", "2", "-j", "1"]
     assert (

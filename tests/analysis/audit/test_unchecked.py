@@ -21,7 +21,7 @@ from simswarm.analysis.audit.report import Threshold
 from simswarm.analysis.audit.services.profiles import build_profiles
 from simswarm.analysis.audit.summary import summarize
 from simswarm.swarm.base.time import MINUTE
-from tests.analysis.audit.audited import InProcess, audited, subject_of
+from tests.analysis.audit.audited import InProcess, audited, diagnosed, subject_of
 
 BROKEN = Release("web", "broken")
 
@@ -131,6 +131,6 @@ def test_a_service_that_stops_the_patch_hides_no_outage_of_another(tmp_path):
         "web": {"image": "nginx:1", "ports": ["80:80"], "deploy": pinned},
         "api": {"image": "api:1", "ports": ["81:81"], "deploy": fragile},
     }
-    report = audited(tmp_path, services, cluster={"managers": 1, "workers": 1})
+    report = diagnosed(tmp_path, services, cluster={"managers": 1, "workers": 1})
     assert ("patching", "web") in [entry.finding.key for entry in report.entries]
     assert "with api restarted" in report.unchecked[0]

@@ -4,14 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.audit.auditor import Auditor
 from simswarm.analysis.audit.inputs.options import InputOptions
 from simswarm.analysis.audit.inputs.reading import read_audit_input
 from simswarm.analysis.audit.inputs.stack_selection import list_stack_arguments
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.analysis.audit.output.override_file import format_override_file
 from simswarm.files.problems import ScenarioErrors
-from tests.analysis.audit.audited import InProcess, audited
+from tests.analysis.audit.audited import audited, diagnose
 from tests.analysis.audit.test_comparison import APP, compare, write_stack
 
 NFS = {"rows": {"driver_opts": {"type": "nfs", "o": "addr=nas", "device": ":/rows"}}}
@@ -41,7 +40,7 @@ def test_new_options_for_a_volume_of_the_same_name_split_its_data(tmp_path):
     new = write_stack(tmp_path / "stack.yml", {"app": APP}, version="3.9", volumes=NFS)
     options = InputOptions(nodes=2)
     versions = read_audit_input([new], options), read_audit_input([old], options, [new])
-    report = Auditor(InProcess()).audit(*versions)
+    report = diagnose(*versions)
     (entry,) = (entry for entry in report.entries if entry.is_caused_by_deploy)
     assert "splits between nodes" in entry.finding.cause
     assert "rename the volume" in entry.advice
@@ -58,7 +57,8 @@ def test_an_error_in_merged_files_points_to_the_file_that_causes_it(tmp_path, se
 
 @pytest.mark.slow
 def test_the_override_file_lists_the_outages_that_it_does_not_fix(tmp_path):
-    report = audited(tmp_path, {"app": {"image": "app:1", "deploy": LIMITED}})
+    app = {"image": "app:1", "deploy": LIMITED}
+    report = audited(tmp_path, {"app": app}, cluster={"managers": 1, "workers": 0})
     text = format_override_file(report, report.origins[0], "", {})
     assert "never replaced" in text.partition("doesn't fix these outages")[2]
 
@@ -99,5 +99,5 @@ def test_a_network_with_new_options_is_named(tmp_path):
         return read_audit_input([file], InputOptions(nodes=1))
 
     encrypted = {"driver_opts": {"encrypted": ""}}
-    report = Auditor(InProcess()).audit(read("new.yml", encrypted), read("old.yml", {}))
+    report = diagnose(read("new.yml", encrypted), read("old.yml", {}))
     assert "Docker keeps the old options of an existing network: back" in report.caveats

@@ -195,7 +195,7 @@ def test_no_output_of_an_audit_has_a_secret_or_an_injected_line(capsys, monkeypa
     mount = r'{type: bind, source: "/srv/$DB_PASSWORD\n::stop-commands::x\n", target: /data}'
     write_stack(f"volumes: [{mount}], configs: [a]", "configs: {a: {file: .git/config}}")
     options = "--env DB_PASSWORD --format github --fix out/a.yml --save out/a.html --out out -j 1"
-    assert run(["audit", "stack.yml", *options.split()]) == 1
+    assert run(["audit", "stack.yml", "--nodes", "2", *options.split()]) == 1
     printed = "".join(capsys.readouterr())
     assert "/srv/hidden-f52fbd" in printed
     assert not re.search(r"^\s*::stop", printed, re.MULTILINE)

@@ -77,8 +77,9 @@ def of_session(session: int) -> list[str]:
 
 @pytest.mark.parametrize("kind", ENDLESS)
 def test_a_second_sweep_in_the_same_directory_is_refused(begin, tmp_path, kind):
-    begin(*ENDLESS[kind])
+    first, _ = begin(*ENDLESS[kind])
     until(is_under_way(tmp_path))
+    os.killpg(first.pid, signal.SIGSTOP)  # It keeps its lock, and leaves the cores to the second.
     second, said = begin(*ENDLESS[kind])
     assert second.wait(PATIENCE) == 2
     assert "another simswarm is using" in said.read_text()

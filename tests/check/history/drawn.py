@@ -34,14 +34,20 @@ def changed(operation: Operation, **fields: Any) -> Operation:
     return Operation(**{**{name: getattr(operation, name) for name in FIELDS}, **fields})
 
 
-@st.composite
-def asked(draw: DrawFn, client: int, keys: Sequence[str], of: str, ops: Sequence[str]) -> Operation:
-    """An operation without an answer, and without a time."""
-    op = draw(st.sampled_from(ops))
-    value = st.sampled_from(VALUES[of])
-    given = None if op == "read" else draw(st.tuples(value, value)) if op == "cas" else draw(value)
-    key = draw(st.sampled_from(keys))
-    return Operation(client=client, op=op, key=key, input=given, start=0, end=0)
+def pick(draw: DrawFn, options: Sequence[Any]) -> Any:
+    """Draw an option. A new `sampled_from` for each draw would take longer than the checker."""
+    return options[draw(st.integers(0, len(options) - 1))] if len(options) > 1 else options[0]
+
+
+def draw_request(
+    draw: DrawFn, client: int, keys: Sequence[str], of: str, ops: Sequence[str]
+) -> Operation:
+    """Draw an operation without an answer, and without a time."""
+    op = pick(draw, ops)
+    given = None if op == "read" else pick(draw, VALUES[of])
+    if op == "cas":
+        given = (given, pick(draw, VALUES[of]))
+    return Operation(client=client, op=op, key=pick(draw, keys), input=given, start=0, end=0)
 
 
 @st.composite
@@ -59,11 +65,11 @@ def random_histories(
     times = draw(_times(2 * count, ties=ties))
     history: list[Operation] = []
     for client in range(count):
-        one = draw(asked(client, keys, of, ops or OPS[of]))
+        one = draw_request(draw, client, keys, of, ops or OPS[of])
         start, end = sorted(times[2 * client : 2 * client + 2])
         output: Any = None
         if one.op == "read":
-            output = draw(st.sampled_from(SEEN[of]))
+            output = pick(draw, SEEN[of])
         elif one.op == "cas":
             output = draw(st.booleans())
         unknown = draw(st.integers(0, 3)) == 0
@@ -95,13 +101,13 @@ def good_histories(
     values: dict[str, Any] = {}
     history: list[Operation] = []
     for moment in range(draw(st.integers(1, size))):
-        one = draw(asked(moment, keys, of, ops or OPS[of]))
+        one = draw_request(draw, moment, keys, of, ops or OPS[of])
         if unique and one.op == "write":
             one = changed(one, input=100 + moment)
         start = 10 * moment - draw(st.integers(0, 35))
         end = 10 * moment + draw(st.integers(0, 35))
         now = values.get(one.key, EMPTY[of])
-        fate = draw(st.sampled_from(("known", "known", "known", "took effect", "lost")))
+        fate = pick(draw, ("known", "known", "known", "took effect", "lost"))
         if fate != "known":
             one = changed(one, start=start, end=None)
         elif one.op == "read":

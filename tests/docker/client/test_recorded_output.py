@@ -73,6 +73,7 @@ def test_the_output_matches_docker(
     assert wrong == [], "\n".join(wrong)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 2])
 def test_the_output_matches_docker_on_five_nodes(number: int) -> None:
     swarm = simswarm.Cluster(managers=3, workers=2, engine="20.10.24")

@@ -24,12 +24,13 @@ def swarm(
     images: str = "",
     cluster: str = "",
     managers: int = 1,
+    until: str = "60s",
 ) -> str:
     """One service `web`, and what happens to it."""
     return f"""\
 simswarm: 1
 name: shown
-until: 60s
+until: {until}
 cluster: {{managers: {managers}, workers: 2, raft: {{tick: 100ms}}, {cluster}}}
 stack: {{services: {{web: {{image: "w:1", deploy: {{{deploy}}}}}}}}}
 images: {{"w:2": {{start: 1s}}, "w:bad": {{exit: {{after: 1s, code: 1}}}}, {images}}}
@@ -135,8 +136,9 @@ SHOWN = {
         "{at: 10s, crash: {target: leader, lose: nothing}, for: 5s}",
         "{at: 20s, pause: leader, for: 10s}",
         managers=3,
+        until="40s",
     ),
-    "O04": swarm("replicas: 2", CRASH, managers=3),
+    "O04": swarm("replicas: 2", CRASH, managers=3, until="30s"),
     "O05": swarm(
         "replicas: 2",
         SLOW_DISKS,
@@ -158,7 +160,9 @@ SHOWN = {
         "{at: 28s, scale: {web: 2}}",
         expect="{name: converged, converged: {after: 45s, within: 14s}}",
     ),
-    "O21": swarm("replicas: 1", JOB, "{at: 20s, crash: leader}", images=SHORT, managers=3),
+    "O21": swarm(
+        "replicas: 1", JOB, "{at: 20s, crash: leader}", images=SHORT, managers=3, until="35s"
+    ),
     "O22": swarm("replicas: 1", "{at: 10s, container: {target: web.1, exit: 1}}"),
     "O34": swarm(
         "replicas: 2",
@@ -175,17 +179,19 @@ SHOWN = {
         "{at: 10s, docker: node demote m3}",
         expect='{name: demoted, at_end: "raft.members == 2"}',
         managers=3,
+        until="25s",
     ),
     "O38": swarm(
         "replicas: 4",
         "{at: 5s, scale: {web: 2}}",
         "{at: 10s, scale: {web: 4}}",
         "{at: 80s, scale: {web: 6}}",
-    ).replace("until: 60s", "until: 90s"),
+        until="90s",
+    ),
     "O53": SECRET,
     "O140": SHARED_CONFIG,
     "O12": swarm(f"replicas: 1, {QUICK}", UPDATE, images=SLOW_STOP, cluster="task_history: 1"),
-    "O13": swarm(f"replicas: 1, {QUICK}", images=CRASHING),
+    "O13": swarm(f"replicas: 1, {QUICK}", images=CRASHING, until="30s"),
     "O14": swarm(
         'replicas: 4, resources: {reservations: {cpus: "1.5"}}',
         "{at: 10s, label: {w1: {a: b}}}",
@@ -232,6 +238,7 @@ SHOWN = {
         '{at: 10s, update: {service: web, image: "w:bad"}}',
         "{at: 30s, crash: leader}",
         managers=3,
+        until="40s",
     ),
     "O43": swarm("replicas: 1", JOB),
     "O44": swarm("replicas: 3"),
@@ -244,6 +251,7 @@ SHOWN = {
         "replicas: 2, update_config: {failure_action: rollback, monitor: 5s}",
         '{at: 9s, image: {"w:1": {exit: {after: 1s, code: 1}}}}',
         '{at: 10s, update: {service: web, image: "w:bad"}}',
+        until="30s",
     ),
     "O52": swarm("mode: global", "{at: 10s, drain: w1}"),
     "O54": AWAY,
@@ -255,14 +263,15 @@ SHOWN = {
         "{at: 6s, docker: node demote m3}",
         "{at: 25s, docker: node rm --force m3}",
         managers=3,
-    ).replace("until: 60s", "until: 90s"),
-    "O58": swarm("replicas: 1", "{at: 10s, demote: m3}", managers=3),
-    "O59": swarm("replicas: 1", CRASH, managers=3),
+        until="70s",
+    ),
+    "O58": swarm("replicas: 1", "{at: 10s, demote: m3}", managers=3, until="25s"),
+    "O59": swarm("replicas: 1", CRASH, managers=3, until="30s"),
     "O60": swarm("replicas: 3", "{at: 10s, scale: {web: 1}}"),
     "O61": swarm("replicas: 1", "{at: 10s, container: {target: web.1, exit: 0}}"),
     "O62": swarm("replicas: 3, update_config: {delay: 5s}", UPDATE),
-    "O63": swarm("replicas: 1, restart_policy: {delay: 30s}", EXIT, CRASH, managers=3),
-    "O64": swarm("replicas: 2", '{at: 10s, update: {service: web, image: "w:bad"}}'),
+    "O63": swarm("replicas: 1, restart_policy: {delay: 30s}", EXIT, CRASH, managers=3, until="45s"),
+    "O64": swarm("replicas: 2", '{at: 10s, update: {service: web, image: "w:bad"}}', until="35s"),
     "O82": swarm("replicas: 3", "{at: 10s, drain: w1}"),
     "O84": swarm(
         "replicas: 4, update_config: {parallelism: 4, monitor: 30s, max_failure_ratio: 0.3}",
@@ -301,7 +310,9 @@ SHOWN = {
     "O68": swarm("mode: global-job", images=BRIEF),
     "O69": swarm("mode: replicated-job, replicas: 3", AGAIN, images=BRIEF),
     "O70": swarm(
-        "mode: replicated-job, replicas: 2, restart_policy: {condition: none}", images=CRASHING
+        "mode: replicated-job, replicas: 2, restart_policy: {condition: none}",
+        images=CRASHING,
+        until="15s",
     ),
     "O74": published(
         "replicas: 1",
@@ -320,16 +331,17 @@ SHOWN = {
     ),
     "O78": swarm("replicas: 1", DATA, STORES[0], DRAIN_DATA, cluster=PLUGIN),
     "O79": swarm("replicas: 1", DATA, STORES[0], cluster=PLUGIN.replace("{}", "{fails: publish}")),
-    "O100": swarm(f"replicas: 1, {QUICK}", images=CRASHING),
+    "O100": swarm(f"replicas: 1, {QUICK}", images=CRASHING, until="40s"),
     "O101": swarm(
         f"replicas: 4, {QUICK}, update_config: {{parallelism: 0}}",
         UPDATE,
         "{at: 40s, scale: {web: 9}}",
         images=CRASHING,
+        until="45s",
     ),
-    "O102": swarm("mode: global-job", "{at: 5s, drain: w1}", CRASH, managers=3),
+    "O102": swarm("mode: global-job", "{at: 5s, drain: w1}", CRASH, managers=3, until="25s"),
     "O103": MANY_NODES,
-    "O104": swarm("replicas: 2", "{at: 5s, scale: {web: 1}}").replace("until: 60s", "until: 90s"),
+    "O104": swarm("replicas: 2", "{at: 5s, scale: {web: 1}}", until="90s"),
     "O94": swarm("replicas: 1", DATA, *STORES, cluster=PLUGIN),
     "O95": swarm("replicas: 1", DATA, STORES[0], "{at: 20s, remove: store1}", cluster=PLUGIN),
     "O96": swarm("replicas: 3", "{at: 10s, docker: node rm --force w1}"),
@@ -346,16 +358,17 @@ SHOWN = {
         "replicas: 6, placement: {preferences: [{spread: node.labels.az}]}",
         cluster="nodes: {w1: {labels: {az: a}}, w2: {labels: {az: b}}, m1: {labels: {az: b}}}",
     ),
-    "O83": swarm("replicas: 2", '{at: 10s, update: {service: web, image: "w:bad"}}'),
+    "O83": swarm("replicas: 2", '{at: 10s, update: {service: web, image: "w:bad"}}', until="30s"),
     "O71": swarm("replicas: 3", "{at: 10s, scale: {web: 1}}"),
-    "O72": swarm("replicas: 1", EXIT, CRASH, managers=3),
+    "O72": swarm("replicas: 1", EXIT, CRASH, managers=3, until="45s"),
     "O105": swarm("mode: global", "{at: 10s, crash: w1, for: 1s}"),
     "O73": swarm("replicas: 4"),
     "O160": swarm(
         "update_config: {order: start-first}",
         '{at: 10s, update: {service: web, image: "w:3"}}',
         images='"w:3": {start: fail}',
-    ).replace("until: 60s", "until: 15s"),
+        until="15s",
+    ),
     "O49": swarm("mode: global", "{at: 10s, drain: w1}", "{at: 20s, activate: w1}", expect=SETTLED),
 }
 """For each planted bug the smallest swarm that shows it."""

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-import simswarm
-from tests.paths import ROOT
+from tests.digests import read_baseline
 
-DIRECTORY = ROOT / "scenarios" / "fidelity"
 SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-@pytest.mark.slow
 def test_the_expectations_of_the_real_runs_hold(name):
-    assert simswarm.run(DIRECTORY / f"{name}.yaml").verdict == "pass"
+    """`tests/determinism.py` runs the scenario, and compares its verdict with the pinned one."""
+    assert read_baseline().scenarios[f"scenarios/fidelity/{name}.yaml"].verdict == "pass"

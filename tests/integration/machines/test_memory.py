@@ -18,7 +18,7 @@ from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
 from tests.paths import DATA
 
-RECORDINGS = DATA / "oom-kills"
+REPORT = DATA / "oom-kills" / "memory-runs-out.yaml"
 INCIDENT = get_shipped_directory() / "incidents" / "out-of-memory-cascade.yaml"
 MIB = 2**20
 
@@ -260,9 +260,10 @@ def test_invalid_usage_is_an_error(usage, error):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize(
-    "path", [RECORDINGS / "memory-runs-out.yaml", INCIDENT], ids=lambda p: p.stem
+    ("path", "seed"),
+    [(REPORT, 1), (REPORT, 2), (INCIDENT, 2)],  # test_shipped_scenarios.py runs the incident's seed
+    ids=["report-1", "report-2", "incident-2"],
 )
 def test_the_reported_cases_pass(path, seed):
     assert run(path, seed).verdict == "pass"

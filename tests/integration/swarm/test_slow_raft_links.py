@@ -12,13 +12,14 @@ from simswarm.swarm.raftmember.group import GroupSettings
 
 def promotion(engine: str, bandwidth: str):
     """Promote a worker that needs a snapshot of over 100 kB (moby/swarmkit#3113), and write."""
+    ballast = "x" * 120_000
     return simswarm.run(f"""
 simswarm: 1
 cluster:
   {{managers: 1, workers: 1, engine: "{engine}",
     raft: {{snapshot_interval: 5, log_entries_for_slow_followers: 1}}}}
 events:
-  - {{at: 1s, docker: "service create --name m --replicas 400 --constraint node.labels.a==b web:1"}}
+  - {{at: 1s, docker: "service create --name m --replicas 0 --env A={ballast} web:1"}}
   - {{every: {{period: 1s, start: 6s, times: 8}}, docker: node update --label-add n=1 m1}}
   - {{at: 20s, link: {{from: m1, to: w1, oneway: true, bandwidth: {bandwidth}}}}}
   - {{at: 21s, promote: w1}}

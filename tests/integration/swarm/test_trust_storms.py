@@ -49,11 +49,11 @@ ORDERS = st.one_of(
 EVENTS = events(NODES, ORDERS, ["w1", "w2"], orders_until=50, faults_until=40, max_events=10)
 
 
-def played(seed: int, events: list[dict[str, Any]]) -> ScenarioRunner:
+def played(seed: int, events: list[dict[str, Any]], rest: int = REST) -> ScenarioRunner:
     """A swarm after such a storm, and a rest."""
     convergence = [{"at": f"{CALM}s", "heal": "all"}, {"at": f"{CALM}s", "restart": "all"}]
     storm = {
-        "until": f"{CALM + REST}s",
+        "until": f"{CALM + rest}s",
         "cluster": {"managers": 3, "workers": 2},
         "stack": {"services": {"web": {"image": "web", "deploy": {"replicas": 3}}}},
         "events": [*events, *convergence],
@@ -116,6 +116,11 @@ test_nobody_is_locked_out_or_has_too_much_at_length = pytest.mark.soak(LONG(DRAW
 TURN = [{"at": "5s", "docker": "swarm ca --rotate"}, {"at": "20s", "demote": "m3"}]
 
 
+@pytest.mark.slow
+def test_without_faults_all_nodes_follow_their_swarm_without_a_rest():
+    assert left_behind(played(1, TURN, rest=0)) == []
+
+
 @pytest.mark.parametrize(
     ("name", "what"),
     [
@@ -125,10 +130,9 @@ TURN = [{"at": "5s", "docker": "swarm ca --rotate"}, {"at": "20s", "demote": "m3
 )
 @pytest.mark.slow
 def test_a_node_that_does_not_follow_its_swarm_is_detected(name, what):
-    assert left_behind(played(1, TURN)) == []
     patch = Patch()
     patch.attribute(Enrolment, name, lambda *_: None)
     try:
-        assert what in left_behind(played(1, TURN))
+        assert what in left_behind(played(1, TURN, rest=0))
     finally:
         patch.undo()

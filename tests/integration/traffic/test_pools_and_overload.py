@@ -12,6 +12,7 @@ from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.serve.probes import ProbeHistory
 from simswarm.swarm.base.engine import HealthCheck
+from simswarm.swarm.base.time import MINUTE
 from simswarm.swarm.model.versions import DEFAULT_RULES
 from simswarm.worlds.sim.machine.health_commands import is_request_to_server
 from tests.integration.traffic.harness import WEB, causes, flow_of, on, run, scenario
@@ -19,7 +20,7 @@ from tests.integration.traffic.harness import WEB, causes, flow_of, on, run, sce
 # ── pools ────────────────────────────────────────────────────────────────────────────────────
 
 POOL = {"calls": [{"to": "db", "connections": "kept"}]}
-KEEPALIVE = {"sysctls": {"net.ipv4.tcp_keepalive_time": "600"}}
+KEEPALIVE = {"sysctls": {"net.ipv4.tcp_keepalive_time": "40"}}
 DNSRR = {"deploy": {"endpoint_mode": "dnsrr"}}
 
 
@@ -46,18 +47,22 @@ def test_an_idle_pool_fails_the_next_request_and_the_default_is_named():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "change",
+    ("workaround", "failed"),
     [
-        {"pool": POOL | {"retries": 1}},
-        {"pool": {"calls": ["db"]}},
-        {"rate": "5/h"},
-        {"db": DNSRR},
-        {"db": KEEPALIVE},
-        {"web": KEEPALIVE},
+        ({}, 1),
+        ({"pool": POOL | {"retries": 1}}, 0),
+        ({"pool": {"calls": ["db"]}}, 0),
+        ({"rate": "75/h"}, 0),
+        ({"db": DNSRR}, 0),
+        ({"db": KEEPALIVE}, 0),
+        ({"web": KEEPALIVE}, 0),
     ],
 )
-def test_an_idle_pool_is_harmless_with_a_workaround(change):
-    assert flow_of(visit(**change))["failed"] == 0
+def test_an_idle_pool_is_harmless_only_with_a_workaround(workaround, failed, monkeypatch):
+    monkeypatch.setattr("simswarm.worlds.sim.traffic.exchange.IDLE_TIMEOUT", MINUTE)
+    flow = flow_of(visit(**{"rate": "45/h", "until": "165s", **workaround}))
+    assert flow["requests"] >= 2
+    assert flow["failed"] == failed
 
 
 def interrupt(event: dict[str, Any], **keys: Any) -> Run:

@@ -333,7 +333,11 @@ def test_a_request_waits_a_moment_for_a_missing_peer_entry(missing, errors):
     assert done.result["traffic"][0]["latency"]["p99"] >= 1
 
 
-CAREFUL = UPDATE.format(order="start-first", health=CHECK).replace("dnsrr", "vip")
+CAREFUL = "begin: converged" + (
+    UPDATE.format(order="start-first", health=CHECK)
+    .replace("dnsrr", "vip")
+    .replace("at: 25s", "at: 1s")
+)
 
 
 @pytest.mark.slow
@@ -360,10 +364,10 @@ def test_a_careful_update_breaks_persistent_connections_and_loses_no_request():
 @pytest.mark.slow
 def test_a_careful_update_loses_requests_without_the_wait_for_gossip(monkeypatch):
     faster = {"traffic.0.rate": "150/s"}
-    assert failures(run(CAREFUL, **faster), 25) == []
+    assert failures(run(CAREFUL, **faster), 1) == []
     monkeypatch.setattr("simswarm.swarm.agent.task.GOSSIP_CONVERGENCE", 0)
     assert "connection refused" in {
-        failure["error"] for failure in failures(run(CAREFUL, **faster), 25)
+        failure["error"] for failure in failures(run(CAREFUL, **faster), 1)
     }
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from simswarm.live.compare.evaluation import Comparison, compare
+from simswarm.live.compare.evaluation import MIN_SEEDS, Comparison, compare
 from simswarm.live.compare.facts import Name, extract_facts
 from simswarm.live.compare.history import History
 from simswarm.live.compare.phases import find_shared_steps, split_into_phases
@@ -172,8 +172,11 @@ def test_step_that_only_one_side_has_is_reported(simulated: list[History], tmp_p
 
 @pytest.mark.slow
 def test_other_settings_of_the_swarm_are_caught() -> None:
-    found = compare(read_recording(RECORDING), played(cluster__dispatcher_heartbeat="2s"))
-    assert "swarm: down after 'crash'" in wrong(found)
+    simulated = played(range(1, MIN_SEEDS + 1), cluster__dispatcher_heartbeat="2s", until="30s")
+    differences = compare(read_recording(RECORDING), simulated).differences
+    (down,) = [row for row in differences if row.name.what == "down after 'crash'"]
+    assert down.name.subject == "swarm"
+    assert None not in down.drawn
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -51,6 +52,8 @@ def validated(runs: list[RealRun], text: str = SCENARIO, **planted: Any) -> Vali
 @pytest.fixture
 def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
+    # A new process would take longer to import simswarm than to simulate a few seeds.
+    monkeypatch.setattr(procedure, "create_process_pool", lambda _: ThreadPoolExecutor(1))
     (tmp_path / "crash.yaml").write_text(SCENARIO)
     return tmp_path
 
@@ -122,15 +125,19 @@ def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, t
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("heartbeat", "faults", "doubt"),
+    ("real_heartbeat", "heartbeat", "faults", "doubt"),
     [
-        ("500ms", ((24.0, "a stall"),), "a machine fault affected the run"),
-        ("1m", (), "this delay occurred in no simulated run"),
+        ("4s", "2s", ((24.0, "a stall"),), "a machine fault affected the run"),
+        ("2s", "1m", (), "this delay occurred in no simulated run"),
+        ("2s", "8s", (), "this delay occurred with fewer than 20 seeds"),
     ],
-    ids=["disturbed", "never simulated"],
+    ids=["disturbed", "never simulated", "rarely simulated"],
 )
-def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(here, heartbeat, faults, doubt):
-    real = replace(saved(posing(text=LOOSE), here / "a.swrun"), faults=faults)
+def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(
+    here, real_heartbeat, heartbeat, faults, doubt
+):
+    posed = posing(settings={"cluster.dispatcher_heartbeat": real_heartbeat}, text=LOOSE)
+    real = replace(saved(posed, here / "a.swrun"), faults=faults)
     found = validated([real], LOOSE, **{"cluster.dispatcher_heartbeat": heartbeat})
     assert (found.expectations[0].predicted, found.predicted) == (True, None)
     assert found.differences[0].doubt == doubt

@@ -1,8 +1,6 @@
-"""Finds and checks elements of the playground's page in a browser."""
+"""Finds elements of the playground's page in a browser."""
 
 from __future__ import annotations
-
-from tests.browsers import serious_findings
 
 
 def card(tab, node):
@@ -16,9 +14,3 @@ def button(tab, name):
 def open_layer(tab, server, name):
     tab.goto(server.url)
     button(tab, name).click()
-
-
-def assert_accessible(tab):
-    for scheme in ("light", "dark"):
-        tab.emulate_media(color_scheme=scheme)
-        assert serious_findings(tab) == []

@@ -9,7 +9,8 @@ from playwright.sync_api import expect
 
 from simswarm.play.playground import load_start_scenario
 from simswarm.swarm.gossip.memberlist import MemberState
-from tests.play.web.page import assert_accessible, card, open_layer
+from tests.browsers import assert_accessible
+from tests.play.web.page import card, open_layer
 from tests.play.web.served import SERVICE, SWARM
 
 pytestmark = pytest.mark.slow

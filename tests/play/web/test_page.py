@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 
 import simswarm
 from simswarm.play.lessons import load_lesson, load_shipped_lessons
-from tests.browsers import serious_findings
+from tests.browsers import assert_accessible, serious_findings
 from tests.play.web.page import button, card
 from tests.play.web.served import SERVICE, SWARM, served_page
 
@@ -208,9 +208,7 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
             expect(tab.get_by_label(f"command on {step.node}")).to_have_value(step.command)
             tab.keyboard.press("Enter")
         expect(tab.locator(".conclusion")).to_contain_text("Lesson complete")
-        for scheme in ("light", "dark"):
-            tab.emulate_media(color_scheme=scheme)
-            assert serious_findings(tab) == []
+        assert_accessible(tab)
 
 
 @slow
@@ -250,9 +248,7 @@ def test_a_wait_is_played_across_a_reload_and_a_student_can_go_back_if_it_is_in_
         button(tab, "100×").click()
         expect(tab.locator(".current .offer")).to_contain_text("didn't happen within 120 s")
         expect(button(tab, "Resume")).to_be_visible()
-        for scheme in ("light", "dark"):
-            tab.emulate_media(color_scheme=scheme)
-            assert serious_findings(tab) == []
+        assert_accessible(tab)
         assert "?lesson=failover&step=3#" in tab.url
         done.nth(1).get_by_role("button", name="Go to this step").click()
         expect(tab.locator("#confirmation")).to_contain_text("discards what you have typed")
@@ -287,19 +283,17 @@ def test_a_lesson_has_most_of_its_column_and_keeps_its_step_in_view(tab):
 
 
 @slow
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_axe_finds_nothing_serious(tab, server, scheme):
-    tab.emulate_media(color_scheme=scheme)
+def test_axe_finds_nothing_serious(tab, server):
     tab.goto(server.url)
     expect(prompt(tab)).to_be_visible()
-    assert serious_findings(tab) == []
+    assert_accessible(tab)
     server.run(f"{SWARM}\n{SERVICE}\nsim crash node2; sleep 30; echo > a; dokcer")
     expect(screen(tab)).to_contain_text("[exit 127]")
-    assert serious_findings(tab) == []
+    assert_accessible(tab)
     tab.get_by_role("slider").press("ArrowLeft")
     tab.get_by_role("tab", name="Files").click()
     expect(tab.get_by_label("content of the file")).to_be_visible()
-    assert serious_findings(tab) == []
+    assert_accessible(tab)
 
 
 @slow

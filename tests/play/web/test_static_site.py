@@ -14,8 +14,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.play.lessons import load_shipped_lessons
 from simswarm.play.shell import HOME
-from tests.browsers import open_chromium
-from tests.play.web.page import assert_accessible
+from tests.browsers import assert_accessible, open_chromium
 from tools.pictures import ROOT, write_examples
 from tools.site.build import build_playground, measure_download
 from tools.site.hosting import host_directory

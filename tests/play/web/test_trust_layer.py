@@ -15,7 +15,8 @@ from simswarm.swarm.pki.keys import load_private_key
 from simswarm.swarm.raft import EntryKind
 from simswarm.swarm.store.changes import Put
 from simswarm.swarm.wire.codec import decode_proposal
-from tests.play.web.page import assert_accessible, card, open_layer
+from tests.browsers import assert_accessible
+from tests.play.web.page import card, open_layer
 from tests.play.web.served import SWARM
 
 pytestmark = pytest.mark.slow

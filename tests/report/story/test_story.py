@@ -248,6 +248,7 @@ def test_durations_are_human_readable(length, words):
     assert format_span(length) == words
 
 
+@pytest.mark.slow
 def test_the_story_of_the_demo():
     story = simswarm.run("leader-crash").story()
     assert story[0] == "    0.0s  swarm is up, leader m1, term 1"

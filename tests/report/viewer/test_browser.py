@@ -30,7 +30,7 @@ from simswarm.report.viewer import (
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.analysis.audit.audited import InProcess, audited
-from tests.browsers import open_chromium, serious_findings
+from tests.browsers import assert_accessible, open_chromium, serious_findings
 
 pytestmark = pytest.mark.slow
 expect.set_options(timeout=60_000)
@@ -135,7 +135,8 @@ def visit(browser, errors, tmp_path):
     tab.on("request", lambda sent: sent.url.endswith("/page.html") or errors.append(sent.url))
 
     def load(page, link=""):
-        tab.goto("about:blank")
+        if tab.url != "about:blank":
+            tab.goto("about:blank")  # or a new link to the same file would load nothing
         tab.goto(page.save(tmp_path / "page.html").as_uri() + link)
         return tab
 
@@ -295,15 +296,13 @@ def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
     assert "sends RequestVoteReply" in selected.inner_text()
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_axe_finds_nothing_serious(visit, outage, scheme):
+def test_axe_finds_nothing_serious(visit, outage):
     won = round(outage.result["raft"]["leader_changes"][-1]["at"] * SECOND)
     election = build_raft_page(outage._recording(), between=(19 * SECOND, won), at=won)
     for page in (outage.view(at="25s"), election):
         tab = visit(page)
-        tab.emulate_media(color_scheme=scheme)
         tab.click("summary")
-        assert serious_findings(tab) == []
+        assert_accessible(tab)
 
 
 def test_markup_in_a_run_is_shown_as_text(visit, outage):
@@ -364,10 +363,8 @@ def names_by_side(tab):
     return [side.locator("h3").all_inner_texts() for side in tab.locator(".side").all()]
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_cards_are_grouped_by_partition_and_faults_are_on_the_time_axis(visit, split, scheme):
+def test_cards_are_grouped_by_partition_and_faults_are_on_the_time_axis(visit, split):
     tab = visit(build_swarm_page(replace(split._recording(), command="simswarm run a")), "#t=35")
-    tab.emulate_media(color_scheme=scheme)
     assert names_by_side(tab) == [["m1", "w1"], ["m2", "m3", "w2"]]
     lane, span = (tab.locator(part).first.bounding_box() for part in (".faults", ".faults .span"))
     assert (span["x"] - lane["x"], span["width"]) == pytest.approx(
@@ -375,7 +372,7 @@ def test_cards_are_grouped_by_partition_and_faults_are_on_the_time_axis(visit, s
     )
     captions = ["the network splits: m1 w1 | m2 m3 w2", "w2 loses power"]
     assert tab.locator(".faults .caption").all_inner_texts() == captions
-    assert serious_findings(tab) == []
+    assert_accessible(tab)
     press(tab, "End")
     assert names_by_side(tab) == [["m1", "m2", "m3", "w1", "w2"]]
     assert "Partition" not in tab.inner_text(".stage")

@@ -123,6 +123,7 @@ def test_a_later_window_knows_who_wrote_the_data_before_the_previous_occurrence(
         ("docker: network create -d overlay n", "{always: time < 25, during: e..e + 5s}"),
     ],
 )
+@pytest.mark.slow
 def test_an_occurrence_that_did_nothing_is_skipped(action, expectation, may_fail):
     event = f"{{id: e, every: {{period: 15s, times: 2}}, {action}{may_fail}}}"
     done = run(WEB, event, expectation)

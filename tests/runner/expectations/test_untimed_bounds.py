@@ -27,6 +27,7 @@ def scale(at: str, replicas: int) -> str:
 
 @pytest.mark.parametrize("begin", ["", BEGIN])
 @pytest.mark.parametrize(("timing", "verdict"), [("", "fail"), (", during: end", "pass")])
+@pytest.mark.slow
 def test_a_task_that_runs_twice_for_a_while_exceeds_an_upper_bound(begin, timing, verdict):
     running = f"running: {{service: web, at_most: 3, seen_by: engines{timing}}}"
     assert check(running, CUT_OFF, begin=begin).verdict == verdict
@@ -34,6 +35,7 @@ def test_a_task_that_runs_twice_for_a_while_exceeds_an_upper_bound(begin, timing
 
 @pytest.mark.parametrize("begin", ["", BEGIN])
 @pytest.mark.parametrize("bound", ["at_least: 3", "exactly: 3", "at_least: 2, at_most: 3"])
+@pytest.mark.slow
 def test_a_lower_bound_holds_from_the_end_of_the_first_deploy(begin, bound):
     running = f"running: {{service: web, {bound}}}"
     assert check(running, begin=begin).verdict == "pass"

@@ -50,7 +50,7 @@ def peak_of(work: Callable[[], object]) -> int:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "written"),
-    [("plot --out figure", "figure.csv"), ("view --out page.html", "page.html")],
+    [("plot --out figure.csv", "figure.csv"), ("view --out page.html", "page.html")],
 )
 def test_a_command_holds_a_part_of_the_trace(short, tmp_path, monkeypatch, words, written):
     monkeypatch.chdir(tmp_path)

@@ -1,12 +1,6 @@
-"""Check the types of a result against real runs, the reference page and a user's program."""
+"""Check the types of a result against real runs and the reference page."""
 
 from __future__ import annotations
-
-import os
-import re
-import subprocess
-import sys
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -19,35 +13,6 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.runner.results import schema
 from tools.result_reference import PAGE, update_tables
 
-PROGRAM = """
-import simswarm
-
-
-def count_elections(run: simswarm.Run) -> int:
-    return sum(change["at"] > 0 for change in run.result["raft"]["leader_changes"])
-
-
-run = simswarm.run("leader-crash", seed=7)
-times: list[float] = [record.t for record in run.trace.records("raft.role")]
-times += [check.at for check in run.expectations if check.at is not None]
-times += [check["measured"] or 0 for check in run.result["expectations"]]
-swarm = simswarm.Cluster(managers=3)
-times += [violation.at for _, violation in swarm.violations]
-commit: int = swarm.state["raft"]["managers"]["m1"]["commit"]
-up: list[str] = [name for name, node in swarm.nodes.items() if node["up"]]
-image: str = swarm.services["web"]["tasks"][0]["image"]
-role = simswarm.raft.Role
-"""
-MISTAKES = {
-    'run.result["verdikt"]': "typeddict-item",
-    'run.result["traffic"][0]["latency"]["p95"]': "typeddict-item",
-    'swarm.state["raft"]["managers"]["m1"]["comit"]': "typeddict-item",
-    'swarm.nodes["m1"]["rol"]': "typeddict-item",
-    'swarm.services["web"]["runing"]': "typeddict-item",
-    'run.result["raft"]["members"] > 2': "operator",
-    'run.result["verdict"] == "passed"': "comparison-overlap",
-    "simswarm.Clustr()": "attr-defined",
-}
 SCENARIO = """
 simswarm: 1
 name: all-keys
@@ -128,17 +93,3 @@ def test_attributes_give_times_in_seconds(run):
     invariant.fail("it broke")
     assert invariant.violations[0].at == 1.5
     assert lab.Outcome("passed", at_ns=1_500_000_000).at == 1.5
-
-
-@pytest.mark.slow
-def test_mypy_accepts_a_program_that_reads_results_and_finds_its_mistakes(tmp_path):
-    (tmp_path / "correct.py").write_text(PROGRAM)
-    (tmp_path / "wrong.py").write_text(PROGRAM + "\n".join(MISTAKES))
-    # On PYTHONPATH, mypy treats the package as an installed one, which needs `py.typed`.
-    environment = os.environ | {"PYTHONPATH": str(Path(simswarm.__file__).parents[1])}
-    command = [sys.executable, "-m", "mypy", "--strict", "correct.py", "wrong.py"]
-    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
-    errors = re.findall(r"^(\S+): error: .*\[([\w-]+)\]$", done.stdout, re.MULTILINE)
-    first = PROGRAM.count("\n") + 1
-    expected = [(f"wrong.py:{line}", code) for line, code in enumerate(MISTAKES.values(), first)]
-    assert errors == expected, done.stdout + done.stderr

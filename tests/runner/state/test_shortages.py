@@ -62,6 +62,7 @@ EXITS = "{exit: {after: 1ms, code: 3}}"
         ),
     ],
 )
+@pytest.mark.slow
 def test_a_service_that_is_short_of_tasks_gets_a_note_with_the_reason(service, event, image, note):
     (found,) = notes(service, event, image)
     assert re.match(f"web {note}", found), found

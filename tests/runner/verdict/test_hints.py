@@ -88,6 +88,7 @@ LARGE = {"resources": {"reservations": {"memory": "20g"}}}
         ({"deploy": LARGE}, {"w1": {"memory": "32g"}}, "no other node can run api"),
     ],
 )
+@pytest.mark.slow
 def test_an_outage_that_no_replica_can_prevent_is_expected(api, nodes, reason):
     cluster = {"managers": 1, "workers": 2, "nodes": nodes}
     hints = run_for_hints(build_scenario(api, DOWNTIME, cluster=cluster))

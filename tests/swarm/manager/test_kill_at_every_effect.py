@@ -157,7 +157,9 @@ class Anomaly(ManagerGroup):
         self.start()
         self.put(2)
         self.start()
-        self.rest(50)
+        self.rest(5)
+        self.n = 0  # All later effects would only repeat these rounds of heartbeats.
+        self.rest(20)  # Long enough to replace a leader that was killed.
 
     def put(self, count: int) -> None:
         for _ in range(count):
@@ -206,7 +208,6 @@ class Anomaly(ManagerGroup):
     # ── afterwards ───────────────────────────────────────────────────────────────────────────
 
     def judge(self) -> None:
-        self.n = 0  # nothing more happens
         self.start()
         self.leading()
         self.rest(5)

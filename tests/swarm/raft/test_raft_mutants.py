@@ -220,6 +220,7 @@ def first_violation() -> str:
     return f"none in {SEEDS} soups"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "name"), UNSAFE, ids=[mutant.__name__ for mutant, _ in UNSAFE])
 def test_the_observer_catches_the_mutant(mutant, name, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
@@ -285,6 +286,7 @@ def first_disagreement() -> str:
     return f"none in {SEEDS} soups"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", STUCK)
 def test_a_fault_free_period_exposes_the_mutant(mutant, monkeypatch):
     mutant(monkeypatch)

@@ -13,6 +13,7 @@ happenings = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(size=st.integers(1, 5), check_quorum=st.booleans(), events=happenings)
 def test_no_order_of_events_breaks_safety(size, check_quorum, events):

@@ -34,6 +34,7 @@ def test_a_group_in_a_storm_is_safe_and_agrees_once_left_alone(seed):
     soup.check_agreement()
 
 
+@pytest.mark.slow
 def test_storms_change_members_compact_and_hand_over_enough_to_be_meaningful():
     soups = [run_random_reconfigurations(seed) for seed in range(30)]
     configs = [config for soup in soups for _, config in soup.observer.configs]

@@ -336,6 +336,7 @@ def first_disagreement() -> str:
     return f"none in {SEEDS} storms"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "names"), STUCK, ids=[m.__name__ for m, _ in STUCK])
 def test_a_fault_free_period_exposes_the_mutant(mutant, names, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)

@@ -40,8 +40,8 @@ def test_a_generated_scenario_loads_like_its_file():
 @pytest.mark.slow
 def test_hunts_of_swarms_hash_nothing_and_find_the_same():
     hunted = build_target()
-    [(_, outcome)] = hunted.run_seeds([1])
-    shown = add_outcome_checks(hunted.play(hunted.scenario(1)))
+    [(_, outcome)] = hunted.run_seeds([3])
+    shown = add_outcome_checks(hunted.play(hunted.scenario(3)))
     assert shown.digest
     assert outcome == dataclasses.replace(shown, digest="")
 
@@ -105,7 +105,7 @@ def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_see
 @pytest.mark.usefixtures("swarm_mutants")
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = build_target("O44")
-    seeds = (seed for seed in range(2, 60) if seed % HAND_WRITTEN_PERIOD)
+    seeds = (seed for seed in range(3, 60) if seed % HAND_WRITTEN_PERIOD)
     seed = next(seed for seed, outcome in hunted.run_seeds(seeds) if outcome.violated)
     caught = hunted.reproduce_failure(seed)
     assert "x-mutant: O44" in caught.text

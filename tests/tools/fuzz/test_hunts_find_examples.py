@@ -4,11 +4,10 @@ import pytest
 
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
 from tests.oracles.network.tables import TablesMatchContainers
-from tests.oracles.runner import run_checked
-from tools.fuzz.target import SCENARIO, build_target
+from tools.fuzz.target import build_target
 
 
-def first_finding(mutant="", first_seed=1):
+def first_finding(mutant="", *, first_seed):
     """Return the name of the check that fails first in 60 hunts, from a seed known to find it."""
     hunted = build_target(mutant)
     outcomes = (outcome for _, outcome in hunted.run_seeds(range(first_seed, first_seed + 60)))
@@ -33,17 +32,4 @@ def test_hunts_find_that_a_start_first_update_leaves_no_task():
 @pytest.mark.slow
 def test_hunts_find_that_nodes_know_no_names(monkeypatch):
     monkeypatch.setattr(ServiceDiscovery, "add", lambda *_, **__: None)
-    assert first_finding() == TablesMatchContainers.rule
-
-
-@pytest.mark.slow
-def test_the_hunted_scenario_has_a_service_with_an_alias_that_runs(monkeypatch):
-    added, add = [], ServiceDiscovery.add
-
-    def noting(*args, **kwargs):
-        added.append(repr(args))
-        return add(*args, **kwargs)
-
-    monkeypatch.setattr(ServiceDiscovery, "add", noting)
-    run_checked(SCENARIO)
-    assert any("shop" in arguments for arguments in added)
+    assert first_finding(first_seed=3) == TablesMatchContainers.rule

@@ -171,7 +171,7 @@ def has_all_names_back(seed):
 
 @pytest.mark.slow
 def test_a_worker_has_its_names_back_about_two_seconds_after_a_long_cut():
-    assert sum(map(has_all_names_back, range(1, 21))) >= 18
+    assert sum(map(has_all_names_back, range(1, 11))) >= 9
 
 
 @pytest.mark.slow

@@ -172,7 +172,7 @@ print(eventful().digest)
 @pytest.mark.slow
 def test_hash_seeds_do_not_matter():
     digests = set()
-    for hash_seed in ("0", "1", "random"):
+    for hash_seed in ("0", "1"):  # This process has a random one.
         result = subprocess.run(
             [sys.executable, "-c", PROGRAM],
             cwd=ROOT,

@@ -120,7 +120,7 @@ print(busy(profile=flaky())[0].digest)
 @pytest.mark.slow
 def test_hash_seeds_do_not_matter_to_a_swarm():
     digests = {busy(profile=flaky())[0].digest}
-    for hash_seed in ("0", "1", "random"):
+    for hash_seed in ("0", "1"):  # This process has a random one.
         result = subprocess.run(
             [sys.executable, "-c", PROGRAM],
             cwd=ROOT,

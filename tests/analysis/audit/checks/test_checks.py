@@ -5,10 +5,13 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from tests.analysis.audit.audited import CAREFUL, HEALTH, audited
+from simswarm.analysis.audit.experiments.kinds import Release
+from tests.analysis.audit.audited import CAREFUL, HEALTH, audited, diagnosed
+from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
 pytestmark = pytest.mark.slow
 SMALL = {"managers": 3, "workers": 0}
+ZONES = {"managers": 3, "workers": 1, "zones": ["a", "b", "c"]}
 
 
 def worker(health=None, **deploy):
@@ -59,8 +62,8 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             ("outage", "never-starts", "app"),
         ),
         (
-            worker() | {"sysctls": {"vm.max_map_count": 262144}},
-            {"cluster": SMALL},
+            worker(replicas=1) | {"sysctls": {"vm.max_map_count": 262144}},
+            {"cluster": {"managers": 1, "workers": 0}},
             ("outage", "never-starts", "app"),
         ),
         (
@@ -86,11 +89,7 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             {"cluster": SMALL},
             ("outage", "update-stuck", "app"),
         ),
-        (
-            worker(),
-            {"cluster": {"managers": 3, "workers": 3, "zones": ["a", "b", "c"]}},
-            ("blip", "single-zone", "app"),
-        ),
+        (worker(), {"cluster": ZONES}, ("blip", "single-zone", "app")),
     ],
     ids=lambda value: value[1] if isinstance(value, tuple) else "",
 )
@@ -107,9 +106,8 @@ def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, e
 @pytest.mark.parametrize("descriptor", ["node.label.zone", "node.labels.az"])
 def test_a_preference_that_spreads_nothing_does_not_hide_a_single_zone(tmp_path, descriptor):
     service = worker(placement={"preferences": [{"spread": descriptor}]})
-    cluster = {"managers": 3, "workers": 3, "zones": ["a", "b", "c"]}
 
-    report = audited(tmp_path, {"app": service}, one_shot=[], cluster=cluster)
+    report = audited(tmp_path, {"app": service}, one_shot=[], cluster=ZONES)
 
     assert found(report) == {("blip", "single-zone", "app")}
 
@@ -121,7 +119,7 @@ def test_assumed_nodes_always_have_enough_capacity(tmp_path):
 
 def test_a_single_task_is_tried_on_the_leader_wherever_seed_1_puts_it(tmp_path):
     services = {name: worker(replicas=1) for name in "ab"}
-    report = audited(tmp_path, services, cluster=SMALL)
+    report = diagnosed(tmp_path, services, cluster=SMALL)
     assert found(report) == {("blip", "single-replica", name) for name in "ab"}
     # an election takes 10 s, and the new leader waits for the dead node for 30 s
     assert all(finding.seconds > 40 for finding in report.findings)
@@ -131,7 +129,7 @@ def test_members_of_a_quorum_may_fail_alone_but_not_together(tmp_path):
     def checks(*hosts):
         state = {"zk1": {"state": {"quorum": ["zk1", "zk2", "zk3"]}}}
         scenario = {"stack": "stack.yml", "cluster": SMALL, "applications": state}
-        report = audited(tmp_path, members(*hosts), **scenario)
+        report = diagnosed(tmp_path, members(*hosts), **scenario)
         return {(severity, check) for severity, check, _ in found(report)}
 
     no_volumes = ("data", "data-left-behind")
@@ -153,7 +151,7 @@ def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task
 
 def test_a_database_is_not_pinned_with_start_first(tmp_path):
     db = worker(replicas=1, update_config=CAREFUL) | {"image": "mysql:8"}
-    report = audited(tmp_path, {"db": db | {"volumes": ["data:/var/lib/mysql"]}}, cluster=SMALL)
+    report = audited(tmp_path, {"db": db | {"volumes": ["data:/var/lib/mysql"]}}, cluster=TWO_NODES)
     assert ("data", "two-writers", "db") in found(report)
     assert report.changes.override["db"]["deploy"]["update_config"] == {"order": "stop-first"}
 
@@ -162,7 +160,7 @@ def test_a_database_is_not_pinned_with_start_first(tmp_path):
 def test_tasks_that_never_share_a_node_do_not_share_a_local_volume(tmp_path):
     db = worker(replicas=1, update_config=CAREFUL, placement={"max_replicas_per_node": 1})
     db |= {"image": "mysql:8", "volumes": ["data:/var/lib/mysql"]}
-    findings = found(audited(tmp_path, {"db": db}, cluster=SMALL))
+    findings = found(diagnosed(tmp_path, {"db": db}, cluster=SMALL))
     assert [entry for entry in findings if entry[0] == "data"] == [
         ("data", "data-left-behind", "db")
     ]
@@ -170,7 +168,7 @@ def test_tasks_that_never_share_a_node_do_not_share_a_local_volume(tmp_path):
 
 def test_replicas_of_a_database_on_shared_storage_are_two_writers(tmp_path):
     db = worker(replicas=2) | {"image": "mysql:8", "volumes": ["/mnt/nfs/db:/var/lib/mysql"]}
-    report = audited(tmp_path, {"db": db}, cluster=SMALL)
+    report = diagnosed(tmp_path, {"db": db}, cluster=SMALL)
     assert [entry for entry in found(report) if entry[0] == "data"] == [
         ("data", "two-writers", "db")
     ]
@@ -178,7 +176,11 @@ def test_replicas_of_a_database_on_shared_storage_are_two_writers(tmp_path):
 
 def test_the_members_of_a_quorum_get_a_release_together(tmp_path):
     services = {name: one | {"deploy": {}} for name, one in members("m1", "m2", "m3").items()}
-    assert ("outage", "broken-release", "zk2") in found(audited(tmp_path, services, cluster=SMALL))
+    setup = with_baseline(set_up(tmp_path, services, cluster=SMALL))
+    findings = run_experiments(setup, [Release("zk2", "broken")])
+    assert [(item.severity, *item.key) for item in findings] == [
+        ("outage", "broken-release", "zk2")
+    ]
 
 
 def test_replicas_whose_data_cannot_be_pinned_are_not_restarted_by_a_fix(tmp_path):
@@ -210,7 +212,7 @@ def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path
 def test_a_check_without_a_conclusive_experiment_is_not_passed(tmp_path):
     app = worker(HEALTH, replicas=3, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
     app["deploy"]["placement"] = {"max_replicas_per_node": 1, "constraints": ["node.role==worker"]}
-    attempts, release = audited(tmp_path, {"app": app}).unchecked[-2:]
+    attempts, release = diagnosed(tmp_path, {"app": app}).unchecked[-2:]
     assert attempts.startswith("app after 99 restarts")
     assert release.startswith("a good release of app: no suitable node")
 
@@ -218,7 +220,7 @@ def test_a_check_without_a_conclusive_experiment_is_not_passed(tmp_path):
 @pytest.mark.slow
 def test_replicas_with_a_copy_on_every_node_risk_two_writers_but_no_empty_start(tmp_path):
     db = {"image": "mariadb:11", "volumes": ["data:/var/lib/mysql"], "deploy": {"replicas": 3}}
-    report = audited(tmp_path, {"db": db}, cluster={"managers": 3, "workers": 0})
+    report = diagnosed(tmp_path, {"db": db}, cluster={"managers": 3, "workers": 0})
     (entry,) = [entry for entry in report.entries if entry.finding.severity == "data"]
     assert entry.finding.check == "two-writers"
     assert "max_replicas_per_node: 1" in entry.advice

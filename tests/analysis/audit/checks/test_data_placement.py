@@ -10,7 +10,7 @@ from simswarm.analysis.audit.experiments.planning import list_experiments
 from simswarm.analysis.audit.experiments.scenarios import build_scenario
 from simswarm.analysis.audit.output.override_file import format_override_file
 from tests.analysis.audit.audited import audited
-from tests.analysis.audit.probed import run_experiments, set_up, with_baseline
+from tests.analysis.audit.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
 APP = {"image": "shop/gitea:1.22", "volumes": ["data:/data"]}
 DB = {"image": "mariadb:11.4", "volumes": ["data:/var/lib/mysql"]}
@@ -74,7 +74,7 @@ def test_a_job_must_run_on_the_node_with_the_data_that_it_uses(tmp_path, deploy,
 @pytest.mark.slow
 def test_a_reader_with_data_of_its_own_is_not_pinned_apart_from_the_writer(tmp_path):
     backup = {"image": "backup:1", "volumes": ["data:/source:ro", "/srv/archive:/archive"]}
-    report = audited(tmp_path, {"app": APP, "backup": backup})
+    report = audited(tmp_path, {"app": APP, "backup": backup}, cluster=TWO_NODES)
     entries = {entry.finding.key: entry for entry in report.entries}
     assert [pin.services for pin in report.changes.pins] == [("app",)]
     assert "pin app first" in entries["data-left-behind", "backup"].advice

@@ -15,6 +15,7 @@ from simswarm.analysis.audit.inputs.stack_selection import StackArgument
 from simswarm.analysis.audit.inputs.versions import read_versions
 from simswarm.cli.app import run
 from simswarm.scenario.loading.write import format_scenario_data
+from tests.analysis.audit.audited import share_runs
 from tests.serve.served import served
 
 LINUX, WINDOWS = "node.platform.os == linux", "node.platform.os == windows"
@@ -64,7 +65,7 @@ def test_a_platform_on_one_assumed_node_is_no_pin(constraints, nodes, is_doubtfu
 @pytest.mark.slow
 def test_an_audit_is_undecided_if_platforms_hide_a_data_finding():
     write_stack("stack.yml", LINUX, app=on(WINDOWS))
-    report = simswarm.audit("stack.yml", nodes=2)
+    report = simswarm.audit("stack.yml", nodes=2, jobs=1)
     assert report.decide_verdict(fail_on="data") == "undecided"
     assert "whether db keeps its data" in report.unchecked[0]
 
@@ -94,6 +95,7 @@ def test_a_new_pin_is_checked_against_the_running_swarm(capsys, monkeypatch):
         code = run([*words, "--format", "json"])
         return code, json.loads(capsys.readouterr().out)
 
+    share_runs(monkeypatch)
     write_stack("old.yml")
     nodes = "{managers: 1, workers: 1, nodes: {m1: {hostname: alpha}, w1: {hostname: beta}}}"
     Path("swarm.yaml").write_text(f"simswarm: 1\nstack: old.yml\ncluster: {nodes}\n")

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.analysis.audit.audited import audited
+from tests.analysis.audit.audited import audited, diagnosed
 
 API = {
     "image": "api:1",
-    "ports": ["80:80"],
     "healthcheck": {"test": "curl -f localhost", "interval": "2s", "start_period": "60s"},
     "deploy": {"mode": "global"},
 }
@@ -16,7 +15,7 @@ API = {
 
 @pytest.mark.slow
 def test_the_finding_names_the_dependency_instead_of_the_placement(tmp_path):
-    report = audited(
+    report = diagnosed(
         tmp_path,
         {"api": API, "cache": {"image": "memcached:1"}},
         cluster={"managers": 3, "workers": 0},
@@ -28,13 +27,13 @@ def test_the_finding_names_the_dependency_instead_of_the_placement(tmp_path):
     assert entry.advice.startswith("make that service survive")
 
 
-def audit_with_database(folder, api, effect, constraints=("node.hostname == m1",)):
+def audit_with_database(folder, api, effect, constraints=("node.hostname == m1",), audit=diagnosed):
     database = {
         "image": "postgres:16",
         "volumes": ["data:/var/lib/postgresql/data"],
         "deploy": {"placement": {"constraints": list(constraints)}},
     }
-    report = audited(
+    report = audit(
         folder,
         {"api": api, "db": database},
         cluster={"managers": 3, "workers": 0},
@@ -67,6 +66,6 @@ def test_a_task_that_cannot_restart_without_a_pinned_service_is_no_brief_downtim
 
 @pytest.mark.slow
 def test_a_pin_names_the_services_that_go_down_with_its_node(tmp_path):
-    entries = audit_with_database(tmp_path, API, "unhealthy", constraints=())
+    entries = audit_with_database(tmp_path, API, "unhealthy", constraints=(), audit=audited)
 
     assert "can also stop api" in entries["data-left-behind", "db"].fix.tradeoff[1]

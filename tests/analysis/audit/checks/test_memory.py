@@ -8,7 +8,7 @@ from simswarm.analysis.audit.checks.memory import list_memory_tests, may_run_out
 from simswarm.analysis.audit.experiments.kinds import Crash, MemoryTest, Patch, Release
 from simswarm.analysis.audit.experiments.observation import observe
 from simswarm.analysis.audit.experiments.scenarios import build_job
-from tests.analysis.audit.audited import audited
+from tests.analysis.audit.audited import diagnosed
 from tests.analysis.audit.probed import run_experiments, set_up
 
 THREE_NODES = {"managers": 3, "workers": 0}
@@ -81,7 +81,8 @@ def test_start_first_needs_memory_for_one_more_task(tmp_path):
 
 @pytest.mark.slow
 def test_a_task_that_is_larger_than_its_node_is_killed_without_a_fault(tmp_path):
-    setup = set_up(tmp_path, app(1), images=uses("5g"), cluster=SMALL_NODES)
+    cluster = SMALL_NODES | {"managers": 1}
+    setup = set_up(tmp_path, app(1), images=uses("5g"), cluster=cluster)
     (finding,) = run_experiments(setup, [MemoryTest()])
     assert finding.message.endswith("even without a fault")
 
@@ -90,7 +91,7 @@ def test_a_task_that_is_larger_than_its_node_is_killed_without_a_fault(tmp_path)
 def test_usage_above_the_limit_is_reported_once_and_hides_no_other_finding(tmp_path):
     services = app(1, resources={"limits": {"memory": "512m"}})
     cluster = {"managers": 1, "workers": 0}
-    report = audited(tmp_path, services, images=uses("1g"), cluster=cluster)
+    report = diagnosed(tmp_path, services, images=uses("1g"), cluster=cluster)
     entries = {entry.finding.check: entry for entry in report.entries}
     assert "broken-release" in entries
     assert "never-starts" not in entries
@@ -101,7 +102,7 @@ def test_usage_above_the_limit_is_reported_once_and_hides_no_other_finding(tmp_p
 @pytest.mark.slow
 def test_an_accepted_kill_without_a_fault_does_not_hide_the_other_experiments(tmp_path):
     cache = {"image": "cache:1", "deploy": {"resources": {"limits": {"memory": "512m"}}}}
-    report = audited(
+    report = diagnosed(
         tmp_path,
         app() | {"cache": cache},
         images=uses("3g") | {"cache:1": {"memory": "700m"}},

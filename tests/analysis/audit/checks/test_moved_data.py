@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.analysis.audit.test_comparison import compare
+from tests.analysis.audit.test_deploy_over_old_stack import deploy, stack
 
 pytestmark = pytest.mark.slow
 
@@ -27,9 +28,8 @@ def server(image, target, *flags):
     ],
 )
 def test_a_command_without_the_storage_flag_uses_a_subdirectory(tmp_path, old, new):
-    report = compare(tmp_path, old, new)
-    (entry,) = (entry for entry in report.entries if entry.is_caused_by_deploy)
-    assert entry.finding.severity == "data"
+    (finding,) = deploy(tmp_path, stack(old["db"]), stack(new["db"]), nodes=2).findings
+    assert finding.severity == "data"
 
 
 def test_a_mount_that_moves_with_the_data_directory_is_left_to_review(tmp_path):

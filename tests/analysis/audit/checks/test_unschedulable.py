@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.audit.auditor import Auditor
 from simswarm.cli.app import run
-from tests.analysis.audit.audited import InProcess, audited, subject_of
+from tests.analysis.audit.audited import diagnose, diagnosed, subject_of
 from tests.analysis.audit.probed import TWO_NODES
 
 pytestmark = pytest.mark.slow
@@ -24,7 +23,7 @@ def test_a_task_that_is_too_large_for_any_node_is_not_advised_to_stop_first(tmp_
         versions.append(
             subject_of(folder, {"app": {"image": "app:1", "deploy": deploy}}, cluster=cluster)
         )
-    report = Auditor(InProcess()).audit(*versions)
+    report = diagnose(*versions)
     (entry,) = (entry for entry in report.entries if entry.finding.check == "update-stuck")
     assert entry.advice == "add an eligible node, or lower what the tasks need"
 
@@ -32,7 +31,7 @@ def test_a_task_that_is_too_large_for_any_node_is_not_advised_to_stop_first(tmp_
 def test_a_service_without_a_node_names_the_missing_label(tmp_path):
     placement = {"constraints": ["node.role == worker", "node.labels.db == true"]}
     services = {"app": {"image": "app:1", "deploy": {"placement": placement}}}
-    (finding,) = audited(tmp_path, services, cluster=TWO_NODES).findings
+    (finding,) = diagnosed(tmp_path, services, cluster=TWO_NODES).findings
     assert finding.cause == "no node of the cluster satisfies 'node.labels.db == true'"
 
 
@@ -74,7 +73,7 @@ def test_the_advice_for_a_stuck_database_keeps_its_data_safe(tmp_path, services,
         (folder := tmp_path / name).mkdir()
         versions.append(subject_of(folder, version, cluster=cluster))
 
-    report = Auditor(InProcess()).audit(*versions)
+    report = diagnose(*versions)
 
     (entry,) = (entry for entry in report.entries if entry.finding.check == "update-stuck")
     assert entry.advice.startswith(advice)
@@ -91,7 +90,7 @@ def test_a_service_that_fits_on_one_node_gets_findings_about_its_size(tmp_path):
     health = {"test": "ready", "interval": "5s", "start_period": "60s"}
     app = {"image": "app:1", "ports": ["80:80"], "healthcheck": health, "deploy": deploy}
 
-    report = audited(tmp_path, {"app": app}, cluster=cluster)
+    report = diagnosed(tmp_path, {"app": app}, cluster=cluster)
 
     entries = {entry.finding.check: entry for entry in report.entries}
     assert "single-replica" not in entries  # No manager can run it, so none can take it down.

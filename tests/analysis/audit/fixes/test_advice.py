@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.analysis.audit.audited import audited
+from tests.analysis.audit.audited import diagnosed
 
 
 def find_advice(report, check):
@@ -16,7 +16,7 @@ def find_advice(report, check):
 def test_advice_names_the_replica_limit_and_the_missing_zone(tmp_path):
     deploy = {"replicas": 3, "placement": {"max_replicas_per_node": 1}}
     cluster = {"managers": 3, "workers": 0, "zones": ["a", "b"]}
-    report = audited(tmp_path, {"api": {"image": "api:1", "deploy": deploy}}, cluster=cluster)
+    report = diagnosed(tmp_path, {"api": {"image": "api:1", "deploy": deploy}}, cluster=cluster)
     assert "max_replicas_per_node" in find_advice(report, "no-room")
     assert "reservations" not in find_advice(report, "no-room")
     assert "a third zone is needed" in find_advice(report, "managers")
@@ -33,7 +33,7 @@ DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
 def test_a_reader_with_data_of_its_own_is_sent_to_the_writer(tmp_path):
     backup = {"image": "backup:1", "volumes": ["data:/source:ro", "/mnt/backups:/archive"]}
     services = {"db": DB | on("node.hostname == w1"), "backup": backup}
-    report = audited(tmp_path, services, cluster={"managers": 1, "workers": 1})
+    report = diagnosed(tmp_path, services, cluster={"managers": 1, "workers": 1})
     advice = find_advice(report, "data-left-behind")
     assert advice.startswith("give it the same placement constraints as db, but first copy")
     assert advice.endswith("the data that it reads: volume data")
@@ -44,5 +44,5 @@ def test_a_reader_with_data_of_its_own_is_sent_to_the_writer(tmp_path):
     ("constraint", "is_warned"), [("node.role == manager", True), ("node.hostname == m1", False)]
 )
 def test_advice_to_add_managers_names_the_services_that_it_unpins(tmp_path, constraint, is_warned):
-    report = audited(tmp_path, {"db": DB | on(constraint)}, cluster={"managers": 1, "workers": 2})
+    report = diagnosed(tmp_path, {"db": DB | on(constraint)}, cluster={"managers": 1, "workers": 2})
     assert ("first pin db" in find_advice(report, "managers")) == is_warned

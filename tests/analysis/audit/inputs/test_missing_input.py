@@ -18,7 +18,7 @@ from simswarm.cli.variables import build_variable_overrides
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.swarm.base.errors import ScenarioError
-from tests.analysis.audit.audited import InProcess, subject_of
+from tests.analysis.audit.audited import InProcess, diagnose, subject_of
 
 STACK = Path("stack.yml")
 DATABASE = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
@@ -82,15 +82,16 @@ def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path / "project")
 
 
-def read(services: dict, *env: str, **sections) -> AuditInput:
+def read(services: dict, *env: str, nodes: int | None = None, **sections) -> AuditInput:
     STACK.write_text(
         format_scenario_data({"services": services, "volumes": {"data": {}}} | sections)
     )
-    return read_audit_input([STACK], InputOptions(variables=build_variable_overrides(env, None)))
+    options = InputOptions(nodes=nodes, variables=build_variable_overrides(env, None))
+    return read_audit_input([STACK], options)
 
 
-def audit(services: dict, **sections) -> Report:
-    return Auditor(InProcess()).audit(read(services, **sections))
+def audit(services: dict) -> Report:
+    return Auditor(InProcess()).audit(read(services, nodes=2))
 
 
 def list_leaves(value, path=()):
@@ -265,7 +266,9 @@ def test_a_service_with_a_placeholder_has_its_findings_and_fixes(keys, loses_dat
 @pytest.mark.slow
 def test_a_finding_with_a_default_for_an_unset_variable_is_reported():
     deploy = {"replicas": "$N", "update_config": {"failure_action": "$ACTION"}}
-    report = audit({"web": {"image": "nginx:1", "ports": ["80:80"], "deploy": deploy}})
+    report = diagnose(
+        read({"web": {"image": "nginx:1", "ports": ["80:80"], "deploy": deploy}}, nodes=1)
+    )
     assert "broken-release" in [finding.check for finding in report.findings]
     assert not report.unchecked
     assert "N (replicas of web), ACTION (failure_action of web)" in report.caveats[0]

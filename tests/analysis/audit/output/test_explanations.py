@@ -12,7 +12,7 @@ from simswarm.analysis.audit.output.page.table import render_table
 from simswarm.analysis.audit.output.saving import save_generated_file, suggest_override_name
 from simswarm.analysis.audit.output.text_report import TextReport
 from simswarm.analysis.audit.summary import summarize
-from tests.analysis.audit.audited import audited, subject_of
+from tests.analysis.audit.audited import diagnosed, subject_of
 
 ONE_NODE = {"managers": 1, "workers": 0}
 CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["data:/data"]}
@@ -20,21 +20,21 @@ CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["d
 
 @pytest.mark.slow
 def test_the_data_loss_of_a_cache_with_a_volume_is_in_the_table(tmp_path):
-    report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE)
+    report = diagnosed(tmp_path, {"cache": CACHE}, cluster=ONE_NODE)
     assert report.effects["cache"]["deploy"].has_lost_data
 
 
 @pytest.mark.slow
 def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
     declared = {"cache": {"state": "volume"}}
-    report = audited(tmp_path, {"cache": CACHE}, cluster=ONE_NODE, applications=declared)
+    report = diagnosed(tmp_path, {"cache": CACHE}, cluster=ONE_NODE, applications=declared)
     assert report.findings[0].cause == "its command turns persistence off"
 
 
 @pytest.mark.slow
 def test_the_table_says_that_no_requests_were_sent(tmp_path):
     worker = {"image": "worker:1", "deploy": {"replicas": 2, "update_config": {"delay": "30s"}}}
-    report = audited(tmp_path, {"worker": worker}, cluster=ONE_NODE)
+    report = diagnosed(tmp_path, {"worker": worker}, cluster=ONE_NODE)
     lines = list(TextReport(report, summarize(report), None).format_body())
     assert "No requests were sent to worker, so a deploy may still fail some." in lines
 
@@ -44,7 +44,7 @@ def test_the_table_names_the_dependency_that_is_down(tmp_path):
     web = {"image": "web:1", "ports": ["80:80"], "deploy": {"mode": "global"}}
     web["environment"] = {"DATABASE_URL": "postgres://db:5432/shop"}
     services = {"web": web, "db": {"image": "postgres:16"}}
-    report = audited(tmp_path, services, cluster={"managers": 3, "workers": 0})
+    report = diagnosed(tmp_path, services, cluster={"managers": 3, "workers": 0})
     assert report.effects["web"]["node failure"].seconds == 0
     note = "Requests to web can still fail while db is down."
     assert note in TextReport(report, summarize(report), None).format_body()
@@ -53,7 +53,7 @@ def test_the_table_names_the_dependency_that_is_down(tmp_path):
 
 @pytest.mark.slow
 def test_a_volume_of_one_letter_is_to_be_renamed(tmp_path):
-    report = audited(tmp_path, {"cache": CACHE | {"volumes": ["s:/data"]}})
+    report = diagnosed(tmp_path, {"cache": CACHE | {"volumes": ["s:/data"]}})
     assert report.entries[0].advice.startswith("rename the volume s")
     assert "--on" not in report.unchecked[0]
 
