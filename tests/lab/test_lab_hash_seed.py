@@ -87,7 +87,9 @@ def test_a_hunt_runs_only_the_named_file_and_its_imports_from_the_current_direct
     script = (
         "import runpy, simswarm.lab.search, simswarm.lab.process.program\n"
         f"found = runpy.run_path({str(saved)!r})\n"
-        "[test() for name, test in found.items() if name.startswith('test_')]"
+        "try: [test() for name, test in found.items() if name.startswith('test_')]\n"
+        # To print a traceback, Python 3.15 would itself import from the test's directory.
+        "except AssertionError as error: raise SystemExit(str(error))"
     )
     command = [sys.executable, "-Pc", script]
     replayed = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
