@@ -7,6 +7,7 @@ import pytest
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.plan import ANY, Campaign, Crash, Isolate, Link, Plan, Transfer
 from simswarm.hunt.raft.run import PASSED, play
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft import RequestVote
 from simswarm.swarm.raft.messages import LeaderHeartbeat
 from simswarm.swarm.wire import codec
@@ -50,6 +51,7 @@ LEFT_BEHIND = Plan(
     [
         ("E30", UNTOLD, "members follow the leader they hear"),
         ("E14", DISTURBED, "live leaders keep their followers"),
+        ("E31", replace(DISTURBED, pre_vote=True), "live leaders keep their followers"),
         ("E12", LEFT_BEHIND, "pre-votes are answered"),
         ("E10", IN_VAIN, "election timeouts start elections"),
         ("E32", SPLIT, "election timeouts start elections"),

@@ -1,9 +1,10 @@
 """Per-member Raft checks: reactions to leader messages, vote requests and election timeouts.
 
     members follow the leader they hear   in its term; candidates, too
-    live leaders keep their followers     a member that has just heard its leader doesn't enter a
-                                          new term because of a request for votes, unless the leader
-                                          has asked the sender to start an election
+    live leaders keep their followers     a member that has just heard its leader grants no
+                                          pre-vote, and doesn't enter a new term because of a
+                                          request for votes, unless the leader has asked the sender
+                                          to start an election
     pre-votes are answered                in any term: a refused member must learn of a larger term,
                                           or it retries indefinitely
     elections follow a pre-vote           that a quorum has granted, unless the leader has asked for
@@ -146,9 +147,7 @@ class ElectionTimeoutChecker:
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
-            # With leases, an overdue tick comes first in the same step, and may end the lease.
-            has_ticked = raft.uses_leases and any(type(effect) is SetTimer for effect in effects)
-            if term > self._term and not has_ticked and self._has_live_leader(raft):
+            if term > self._term and self._has_live_leader(raft, effects):
                 request = codec.decode(delivery.frame)
                 holds = term != raft.term or (isinstance(request, RequestVote) and request.transfer)
                 text = "{} abandoned its live leader m{} for term {} of the candidate m{}"
@@ -169,16 +168,25 @@ class ElectionTimeoutChecker:
     def _on_pre_vote(self, raft: Raft, delivery: Deliver, effects: Sequence[Effect]) -> None:
         if raft.messages or raft.term_unwritten or raft_id(delivery.source) not in raft.peers:
             return  # its replies wait for keys or the disk; non-members may get another reply
-        holds = any(
-            type(effect) is Send and peek_tag(effect.frame) == _PRE_VOTE_REPLY for effect in effects
-        )
+        replies = [
+            codec.decode(effect.frame)
+            for effect in effects
+            if type(effect) is Send and peek_tag(effect.frame) == _PRE_VOTE_REPLY
+        ]
         text = "{} did not respond to the pre-vote request of {} in term {}"
         term = decode_term(delivery.frame)
-        self._require("pre-votes are answered", holds, text, self._name, delivery.source, term)
+        details = self._name, delivery.source, term
+        self._require("pre-votes are answered", bool(replies), text, *details)
+        if term > self._term and self._has_live_leader(raft, effects):
+            holds = not any(isinstance(reply, PreVoteReply) and reply.granted for reply in replies)
+            text = "{} granted {} a pre-vote for term {}, although its leader m{} is live"
+            self._require("live leaders keep their followers", holds, text, *details, self._leader)
 
-    def _has_live_leader(self, raft: Raft) -> bool:
+    def _has_live_leader(self, raft: Raft, effects: Sequence[Effect]) -> bool:
         """Return True if CheckQuorum is on and the member leads or recently heard from a leader."""
-        if not raft.config.check_quorum or self._leader == NO_LEADER:
+        # With leases, an overdue tick comes first in the same step, and may end the lease.
+        has_ticked = raft.uses_leases and any(type(effect) is SetTimer for effect in effects)
+        if not raft.config.check_quorum or self._leader == NO_LEADER or has_ticked:
             return False
         heard = self._heard != _NEVER and self._ticks - self._heard < raft.config.election_ticks
         return heard or self._leader == raft.id
