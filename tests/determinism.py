@@ -101,7 +101,8 @@ def alone(file: str, _: argparse.Namespace) -> str:
     """Run a scenario and replay its bundle, each in a process of its own; return the digest."""
     run = [sys.executable, "-m", "simswarm", "-q"]
     with tempfile.TemporaryDirectory() as folder:
-        subprocess.run([*run, "run", file, "--out", folder], capture_output=True, check=False)
+        options = ["--seed", str(load_scenario(file).seed), "--out", folder]
+        subprocess.run([*run, "run", file, *options], capture_output=True, check=False)
         bundle = next(Path(folder).glob("*.swrun"))
         words = [*run, "replay", str(bundle), "--verify"]
         done = subprocess.run(words, capture_output=True, text=True, check=False)

@@ -80,7 +80,7 @@ def check_digests() -> None:
     pinned = json.loads((TESTS / "digests.json").read_bytes())["scenarios"]
     package = find_package()
     for file in PINNED_SCENARIOS:
-        options = ("--set", "x-trace=normal", "--format", "json")
+        options = ("--set", "x-trace=normal", "--seed", "1", "--format", "json")
         result = json.loads(run_simswarm("run", str(package / file), *options))
         found = {key: result[key] for key in pinned[file]}
         assert found == pinned[file], f"{file}: expected {pinned[file]}, found {found}"

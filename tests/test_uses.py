@@ -22,7 +22,7 @@ def _work_in_an_empty_directory(tmp_path, monkeypatch):
 
 def test_a_failover_has_its_pinned_digest_and_replays(capsys):
     pinned = read_baseline().scenarios["scenarios/teaching/01-leader-crash.yaml"]
-    assert run(["run", "leader-crash", "--format", "json"]) == 0
+    assert run(["run", "leader-crash", "--seed", "1", "--format", "json"]) == 0
     assert json.loads(capsys.readouterr().out)["digest"] == pinned.digest, HINT
     assert run(["replay", "last", "--verify"]) == 0
     assert "identical" in capsys.readouterr().out

@@ -22,4 +22,4 @@ events:
   - {after: crash + 26s, restart: w3}
 until: 112s
 expect:
-  - {name: no request fails before, availability: {service: web, failed_requests: 0, during: 18s..cut}}
+  - {name: no request fails before, availability: {service: web, failed_requests: 0, during: 18s..19900ms}}

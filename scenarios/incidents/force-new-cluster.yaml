@@ -1,10 +1,11 @@
 # moby/moby#26491: "Start 3 Docker Swarm managers, then kill 2, then create a new 1: you get stuck because the quorum has been lost"
 # No node can join a swarm that has lost quorum. `--force-new-cluster` lets the last manager continue alone,
 # with its own copy of the services, secrets and nodes. New managers then join it, and the failed managers are
-# removed.
+# removed. The times are one possible outcome: with other seeds, the new tasks take a few seconds longer.
 simswarm: 1
 name: force-new-cluster
 title: Two of three managers are destroyed, and the survivor forces a new cluster
+seed: 1
 cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:

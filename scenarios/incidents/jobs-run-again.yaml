@@ -4,9 +4,11 @@
 # concurrently. When both tasks complete, there is one more completion than desired, and an unsigned
 # subtraction underflows (moby/moby#42742): the job is rerun indefinitely.
 # Workaround: restart the daemon of a manager that has lost leadership.
+# This is one possible outcome: with other seeds, another manager leads at the end, or the job runs three times at once.
 simswarm: 1
 name: jobs-run-again
 title: A backup job runs twice after a manager is re-elected leader
+seed: 1
 cluster: {managers: 3, workers: 2, engine: "29"}
 images: {"backup:1": {pull: 1s, exit: {after: 30s, code: 0}}}
 events:

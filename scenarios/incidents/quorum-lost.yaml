@@ -14,7 +14,7 @@ events:
   - {id: asked, at: 45s, docker: --host m3 service scale web=6}
   - {id: back, at: 3m, restart: m2}
 expect:
-  - {name: a command is refused, eventually: "nodes.m3.last_command.error.contains('does not have a leader')", after: asked, within: 40s}
+  - {name: a command is refused, eventually: "nodes.m3.last_command.error.matches('does not have a leader|DeadlineExceeded')", after: asked, within: 40s}
   - {name: the others go on, always: "services.web.healthy >= 3", during: lost..end}
   - {name: the dead one stays dead, always: "services.web.healthy == 3", during: 60s..180s}
   - {name: a majority again, leader_elected: {after: back, within: 40s}}

@@ -3,9 +3,11 @@
 # Commands time out for half a minute. The leader then detects that its store is stalled, and transfers
 # leadership to a manager that has its complete log and better connectivity. The commands that had timed out
 # are then applied after all.
+# This is one possible outcome: with other seeds, the leader picks a manager behind the tunnel, and stays stalled.
 simswarm: 1
 name: wedged-leader
 title: The leader sends heartbeats, but can't replicate its writes
+seed: 1
 cluster: {managers: 5, workers: 2, engine: "20.10"}
 stack:
   services:

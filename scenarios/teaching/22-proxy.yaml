@@ -25,7 +25,7 @@ events:
   - {id: crash, at: 30s, crash: w1}
 expect:
   - {update: {service: web, state: completed, after: update, within: 28s}}
-  - {name: the update loses no request, availability: {flow: customers, failed_requests: 0, during: 0s..crash}}
+  - {name: the update loses no request, availability: {flow: customers, failed_requests: 0, during: 0s..29s}}
   - {name: the crash loses some, eventually: flows.customers.failed_requests >= 10, after: crash, within: 10s}
   - {name: but fewer than 100, availability: {flow: customers, failed_requests: 100, during: crash..crash + 20s}}
   - {name: and none after 20 s, availability: {flow: customers, failed_requests: 0, during: crash + 20s..crash + 30s}}

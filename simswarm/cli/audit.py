@@ -20,7 +20,7 @@ from simswarm.cli.exits import (
     interrupt_on_sigterm,
     print_failure,
 )
-from simswarm.cli.options import EXECUTOR, JOBS, SCHEDULER, format_options
+from simswarm.cli.options import EXECUTOR, JOBS, SCHEDULER, format_options, format_variable_options
 from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.show import print_file_warnings
@@ -221,7 +221,7 @@ def audit(
     threshold = Threshold(fail_on, is_strict=strict)
     audit_options = [
         *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
-        *format_options({"--env-file": env_file, "--env": redact_secret_options(None, env)[1]}),
+        *format_variable_options(env, env_file),
         *format_options({"--inspect-images": inspect_images}),
         *format_options({"--allow-outside-files": allow_outside_files}),
         *_format_verdict_options(against, threshold),

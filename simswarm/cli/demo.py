@@ -11,6 +11,7 @@ import typer
 from simswarm.cli.exits import VERDICTS, InvalidUsage, handle_errors
 from simswarm.cli.options import PREDICT, SEED
 from simswarm.cli.running import RunStoppedEarly, run_with_progress, save_and_report_run
+from simswarm.cli.show import print_header
 from simswarm.cli.state import print_result, print_text
 
 
@@ -44,8 +45,9 @@ def demo(
         hint = did_you_mean(chosen, shipped)
         raise InvalidUsage(f"{hint} ({problem})" if hint else problem)
     scenario = load_scenario(shipped[chosen], runnable=True)
+    print_header(scenario, scenario.seed if seed is None else seed, predict=predict)
     try:
-        finished_run = run_with_progress(scenario, seed, None, predict=predict)
+        finished_run = run_with_progress(scenario, seed, None)
     except RunStoppedEarly as stopped:
         save_and_report_run(stopped.run, [chosen], None, {})
         raise

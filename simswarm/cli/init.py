@@ -12,6 +12,7 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.from_swarm import read_running_swarm, refuse_from_swarm_on_windows
+from simswarm.cli.options import format_options
 from simswarm.cli.state import print_detail, print_json, put, state
 from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides
 from simswarm.files.userfiles import (
@@ -20,7 +21,7 @@ from simswarm.files.userfiles import (
     refuse_overwriting_inputs,
     write_file,
 )
-from simswarm.quoting import format_path, quote
+from simswarm.quoting import format_command, format_path, quote
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
@@ -119,7 +120,13 @@ def init(
         text, options = _generate_scenario(stack, out.parent, env, env_file)
         folder = out.parent
         files = {out.name: text}
-        notes = ["everything except the stack is an assumption: review the file and correct it"]
+        audit = ",".join(map(format_path, stack)), *format_options({"--env-file": env_file})
+        notes = [
+            "everything except the stack is an assumption: review the file and correct it",
+            "the scenario tests only the loss of a node; for releases and restarts, run: "
+            + format_command("simswarm", "audit", *audit)
+            + _format_variable_placeholders(env),
+        ]
     elif out or env or env_file:
         raise InvalidUsage("--out, --env and --env-file need a stack file: simswarm init STACK")
     elif from_swarm:
@@ -233,8 +240,13 @@ def _generate_scenario(
     if env_files:
         paths["env_file"] = _make_relative(env_files, folder)
     text, settings = generate_first_scenario(stack, build_variable_overrides(env, env_files), paths)
-    options = [f" --env {word.partition('=')[0]}=…" for word in env or ()]
-    return text.encode(), "".join((*options, *(f" --set {quote(setting)}" for setting in settings)))
+    options = "".join(f" --set {quote(setting)}" for setting in settings)
+    return text.encode(), _format_variable_placeholders(env) + options
+
+
+def _format_variable_placeholders(env: Sequence[str] | None) -> str:
+    """Return the `--env` options for a suggested command, without their values."""
+    return "".join(f" --env {word.partition('=')[0]}=…" for word in env or ())
 
 
 def _make_relative(files: Sequence[Path], folder: Path) -> str | list[str]:

@@ -154,6 +154,13 @@ def build_rerun_arguments(
     return [format_path(file), *format_options(options)]
 
 
+def format_variable_options(
+    env: Sequence[str] | None, env_files: Sequence[Path] | None
+) -> list[str]:
+    """Return the words that repeat `--env` and `--env-file`, without the values of secrets."""
+    return format_options({"--env-file": env_files, "--env": redact_secret_options(None, env)[1]})
+
+
 def format_options(values: Mapping[str, object]) -> list[str]:
     """Return the command-line words for the options that are set. A list repeats its option."""
     words = []

@@ -60,13 +60,11 @@ def replay(
         _note_if_past_end(opened, stop)
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
+    scenario = load_bundle_scenario(opened, strategy, compares=False)
+    if not verify:
+        show.print_header(scenario, scenario.seed)
     finished_run = run_with_progress(
-        load_bundle_scenario(opened, strategy, compares=False),
-        None,
-        None,
-        was_interrupted=was_interrupted,
-        verify=verify,
-        with_header=not verify,
+        scenario, None, None, was_interrupted=was_interrupted, verify=verify
     )
     if verify:
         raise typer.Exit(_compare_with_bundle(opened, finished_run))

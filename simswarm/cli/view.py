@@ -168,11 +168,12 @@ def _run_scenario(
     name: str, scenario: Scenario, seed: int | None, set: list[str] | None, strategy: str | None
 ) -> Bundle:
     """Run a scenario, and return its bundle."""
-    from simswarm.cli.show import format_run_command
+    from simswarm.cli.show import format_run_command, print_file_warnings
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, format_bundle_name
 
     scenario = apply_strategy_option(scenario, strategy)
-    finished_run = run_with_progress(scenario, seed, None, with_header=False)
+    print_file_warnings(scenario.origin.file_warnings)
+    finished_run = run_with_progress(scenario, seed, None)
     if finished_run.recorded_digest is not None and finished_run._misses_recorded_digest:
         print_status(f"warning: {finished_run.recorded_digest.message}", style="yellow")
     finished_run.command = format_run_command(
@@ -220,7 +221,7 @@ def _read_with_full_trace(bundle: Bundle, strategy: str | None) -> Recording:
     used = load_bundle_scenario(bundle, strategy).cluster.strategy
     print_status("repeating the run to record every message")
     fully_traced = recording.scenario.with_strategy(used).model_copy(update={"x_trace": "full"})
-    again = run_with_progress(fully_traced, None, None, with_header=False)
+    again = run_with_progress(fully_traced, None, None)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
         raise InvalidUsage(

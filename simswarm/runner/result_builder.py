@@ -93,7 +93,7 @@ class ResultBuilder:
         expectations = self._decide_expectations()
         summaries.save(self._stepper.end)
         remarks = self.list_remarks()
-        if any(expectation.verdict == "fail" for expectation in expectations):
+        if compute_overall_verdict(expectations, self._list_invariants(), remarks) != "pass":
             remarks += find_hints(self._gather_facts())
         result = self._build_result(expectations, remarks)
         failures = simulation.find_failed_events(self._length.timeline_end)

@@ -30,6 +30,7 @@ stack: {services: {web: {image: nginx, deploy: {replicas: 2}}}}
 events: [{id: crash, at: 10s, crash: w1, for: 30s}]
 expect:
   - {name: comes up, converged: {within: 14s}}
+seed: 1
 """
 
 
@@ -71,7 +72,7 @@ def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     assert out.count("  note  ") == 1  # 'comes up' passed before the first fault
     assert re.findall(r" simswarm (.*)", out) == [
         f"view {newest(here).path.relative_to(here)}",
-        "sweep tiny.yaml --seeds 1..20",
+        "run tiny.yaml --seed 1",
     ]
     assert err == ""
 
@@ -534,7 +535,7 @@ def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, 
     assert code == 0
     assert json.loads(out)["services"]["web"]["image"] == "nginx:1"
     arguments = "v.yaml --env-file prod.env --env API_KEY --env DB_PASSWORD --env 'X=$1'"
-    assert f"simswarm sweep {arguments} --seeds" in err
+    assert f"simswarm run {arguments} --seed 1" in err
     assert newest(here).meta["command"] == f"simswarm run {arguments} --seed 1"
     assert b"hunter2" not in newest(here).path.read_bytes()
     assert "hunter2" not in newest(here).lock + json.dumps(newest(here).meta) + out + err

@@ -126,6 +126,12 @@ def test_a_stack_with_a_job_gets_a_newer_client_and_a_job_that_ends():
     assert simswarm.run(SCENARIO).result["services"]["job"]["completed"] == 1
 
 
+def test_what_the_scenario_does_not_test_is_left_to_audit(capsys):
+    Path("my.yml").write_text("services: {web: {image: 'web:${TAG}'}}")
+    assert run(["init", "my.yml", "--env", "TAG=1"]) == 0
+    assert "run: simswarm audit my.yml --env TAG=…\n" in capsys.readouterr().out
+
+
 def test_running_a_stack_file_points_to_init(capsys):
     shutil.copy(SHOP, "shop.yml")
     assert run(["run", "shop.yml"]) == 2

@@ -20,6 +20,7 @@ events: [{id: outage, at: 3s, crash: "random(2, workers)", for: 2s}]
 nemesis: {between: 1s..9s, every: 2s, for: 1s}
 expect: [{at_end: time > 1}]
 until: 12s
+seed: 1
 """
 FORK = "--fork-at 6s --with 'scale: {web: 3}'"
 

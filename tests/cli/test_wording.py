@@ -112,7 +112,7 @@ def test_a_report_ends_with_the_assumptions_and_the_verdict(
     *assumptions, verdict = capsys.readouterr().out.rpartition("\n\n")[2].splitlines()
     assert assumptions[0].startswith(f"  {assumption}")
     assert all(line.startswith("  assumed") for line in assumptions)
-    assert verdict.startswith("  PASS  1 of 1 expectation passed    ")
+    assert verdict.startswith("  PASS  1 of 1 expectation passed with 5 seeds    ")
 
 
 def test_too_few_eligible_nodes_for_the_replicas_get_a_hint():

@@ -37,6 +37,7 @@ from simswarm.docker.flags import BadValue
 from simswarm.docker.values import parse_env_file
 from simswarm.files.problems import InvalidYaml
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import join_names
 from simswarm.swarm.model.image_names import find_reference_error
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind
 
@@ -57,7 +58,6 @@ _UNSUPPORTED = (
     *("links", "mac_address", "network_mode", "pid", "privileged", "restart", "security_opt"),
     *("shm_size", "userns_mode"),
 )
-_RESTART_HINT = "docker does use 'restart' where there is no deploy.restart_policy"
 _DEPRECATED = {
     "container_name": "Setting the container name is not supported.",
     "expose": "Exposing ports is unnecessary - services on the same network can access each "
@@ -142,7 +142,7 @@ def load(
     config = merge(configs, rules)
     if purpose != "deploy":
         return replace(config, remarks=tuple(remarks))
-    remarks += _warn_about_ignored_keys(contents)
+    remarks += _warn_about_ignored_keys(contents, config)
     with _attribute_errors_to_file(None, remarks):
         if rules.checks_images:
             _check_image_references(config.services)
@@ -188,7 +188,9 @@ def find_first_key_uses(content: Mapping[str, Any], keys: Iterable[str]) -> dict
     return used
 
 
-def _warn_about_ignored_keys(contents: Sequence[Mapping[str, Any]]) -> Iterator[StackWarning]:
+def _warn_about_ignored_keys(
+    contents: Sequence[Mapping[str, Any]], config: Config
+) -> Iterator[StackWarning]:
     """Yield Docker's warnings about ignored keys: one for unsupported, one for deprecated keys."""
     for keys, reasons in ((_UNSUPPORTED, None), (_DEPRECATED, _DEPRECATED)):
         used: dict[str, tuple[Path, int]] = {}
@@ -202,8 +204,24 @@ def _warn_about_ignored_keys(contents: Sequence[Mapping[str, Any]]) -> Iterator[
                 if reasons is None
                 else f"Ignoring deprecated options:\n\n{_format_key_explanations(names, reasons)}\n"
             )
-            hint = _RESTART_HINT if "restart" in used else ""
+            hint = _explain_restart_key(config) if "restart" in used else ""
             yield StackWarning(text, *used[names[0]], hint)
+
+
+def _explain_restart_key(config: Config) -> str:
+    """Describe the effect of `restart`, which Docker claims to ignore."""
+    # The client turns `no` into no policy at all, and Swarm's default is to restart.
+    restarted = [
+        service.name
+        for service in config.services
+        if service.restart.partition(":")[0] == "no" and service.deploy.restart_policy is None
+    ]
+    if restarted:
+        return (
+            f"'restart: \"no\"' has no effect, so Swarm restarts {join_names(restarted)}; "
+            "set deploy.restart_policy.condition: none"
+        )
+    return "docker does use 'restart' where there is no deploy.restart_policy"
 
 
 def _check_port_count(content: Mapping[str, Any]) -> None:

@@ -32,12 +32,16 @@ class _MissingData(NamedTuple):
     cause: str
     description: str
     is_left_behind: bool = True
-    """False if neither a volume nor a constraint would have kept the data."""
+    """False if no volume, constraint or fixed name would have kept the data."""
 
 
 def _is_unschedulable(task: Task) -> bool:
     """Return True if the scheduler has found no suitable node for a task."""
     return task.status.state is TaskState.PENDING and task.status.error != ""
+
+
+def _describe_changing_name(setting: str) -> str:
+    return f"its data directory is named after its {setting}, which changes with every task"
 
 
 class DataKeptChecker(AlwaysChecker):
@@ -178,6 +182,11 @@ class DataKeptChecker(AlwaysChecker):
             if self._is_destroyed(storage):
                 description = f"without {location}, which was lost with the disk of {storage.node}"
                 return _MissingData("lost disk", description, is_left_behind=False)
+            if storage.directory.is_exact and (
+                name := before.changing_name or writer.changing_name
+            ):
+                description = f"without its predecessor's data: {_describe_changing_name(name)}"
+                return _MissingData("changing name", description)
             where = f" on {storage.node}" if storage.node else ""
             description = f"without {location} that its predecessor wrote to{where}"
             return _MissingData("left behind", description)
@@ -304,6 +313,9 @@ class DataKeptChecker(AlwaysChecker):
                         f"no volume of {service} holds {directory.path}, so its next task "
                         f"would start without data: mount a volume {where}"
                     )
+            if writer.changing_name:
+                reason = _describe_changing_name(writer.changing_name)
+                return f"the next task of {service} would start without data: {reason}"
         if awaited := self._find_pending_slots():
             return f"the run ended before a new task of {awaited[0]} started"
         return self._describe_stranded_slot()

@@ -17,13 +17,14 @@ from simswarm.runner.results.run import Run
 _NOT_REPEATABLE = (
     "bundle",
     "model_version",
+    "passed_seeds",
     "recorded_digest",
     "remarks",
     "simswarm",
     "timing",
     "warnings",
 )
-"""Keys of a result that depend on the installation, or on files that the bundle doesn't contain."""
+"""Keys of a result that depend on the installation, or on files and runs outside the bundle."""
 
 
 def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:

@@ -15,7 +15,13 @@ from simswarm.docker.units import strip_image_digest
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.programs.service_data import DataDirectory, find_service_data
+from simswarm.scenario.programs.service_data import (
+    DataDirectory,
+    ServiceData,
+    find_changing_name_variable,
+    find_service_data,
+    has_changing_name,
+)
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
@@ -36,7 +42,7 @@ class Storage(NamedTuple):
     disk: Instant | None = None
     """The time at which the node lost its previous disk, if it did."""
     owner: str = ""
-    """The id of the task that owns this storage, if no other task can get it."""
+    """The only task (its id) or node (its name) that can get this storage, if there is one."""
 
     def has_same_files(self, other: Storage) -> bool:
         """Return True if two tasks see the same data in these directories."""
@@ -60,6 +66,8 @@ class Writer(NamedTuple):
     """True if the command turns persistence off."""
     read_only_target: str | None
     """The container path of a read-only mount that covers a data directory."""
+    changing_name: str | None
+    """The setting, such as `hostname`, that gives each task another data directory, if any."""
 
     @property
     def has_mounted_data(self) -> bool:
@@ -154,17 +162,21 @@ class DataUse:
         chosen = {volume.target: volume.id for volume in task.volumes}
         storage = []
         data = find_service_data(task.service_name, container, self._scenario)
+        changing_name = self._find_changing_name(task, data)
         for directory in data.directories:
             location = directory.location
+            owner = ""
+            if location.scope == "container" or (changing_name and directory.is_exact):
+                owner = task.id
+            elif directory.hostname == "" and data.image.node_name_variable:
+                owner = node  # On the host network, the directory is named after the node.
             if location.mount is not None and location.mount.target in chosen:
                 address = location.address.replace(location.name, chosen[location.mount.target], 1)
-                storage.append(
-                    Storage(replace(directory, location=replace(location, address=address)))
-                )
+                chosen_directory = replace(directory, location=replace(location, address=address))
+                storage.append(Storage(chosen_directory, owner=owner))
             elif location.scope == "node":
-                storage.append(Storage(directory, node, self._truth.disk_lost_at.get(node)))
+                storage.append(Storage(directory, node, self._truth.disk_lost_at.get(node), owner))
             else:
-                owner = task.id if location.scope == "container" else ""
                 storage.append(Storage(directory, owner=owner))
         slot = self._committed.slot_name(task)
         command = container.command + container.args
@@ -179,7 +191,17 @@ class DataUse:
             has_mounts=bool(container.mounts),
             is_in_memory=data.is_in_memory,
             read_only_target=data.read_only_target,
+            changing_name=changing_name,
         )
+
+    def _find_changing_name(self, task: Task, data: ServiceData) -> str | None:
+        """Return the setting that must be fixed for the next task to use the same directory."""
+        networks = (self._committed.networks.get(network.target) for network in task.spec.networks)
+        is_on_host_network = any(network and network.spec.name == "host" for network in networks)
+        container = task.spec.container
+        if not has_changing_name(data, container, is_on_host_network=is_on_host_network):
+            return None
+        return find_changing_name_variable(data, container) or "hostname"
 
     def _is_running(self, writer: Writer) -> bool:
         return (writer.node, writer.task) in self._truth.containers

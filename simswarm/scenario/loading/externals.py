@@ -56,6 +56,21 @@ def list_required_resources(config: Config) -> Iterator[tuple[Named, str]]:
             yield ("volume", volume.name or key), key
 
 
+def find_missing_resources(scenario: Scenario) -> dict[str, list[str]]:
+    """Return the names of the external resources that a scenario needs, but doesn't provide.
+
+    The keys are those of `cluster.existing`, such as `secrets`.
+    """
+    available = list_available_resources(scenario)
+    missing: dict[str, list[str]] = {}
+    for stack in scenario.all_stacks:
+        for (kind, name), _ in list_required_resources(stack.config):
+            if (kind, name) not in available:
+                available.add((kind, name))
+                missing.setdefault(f"{kind}s", []).append(name)
+    return missing
+
+
 def _list_created_resources(scenario: Scenario) -> Iterator[Named]:
     for stack in scenario.stack:
         yield from list_declared_resources(stack, None)

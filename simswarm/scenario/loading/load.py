@@ -51,7 +51,12 @@ from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.loading.names import resolve_hostnames
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import find_reference_errors, find_unknown_nodes
-from simswarm.scenario.loading.stack_files import Source, find_stack_variable_uses, read_stack
+from simswarm.scenario.loading.stack_files import (
+    LoadedStack,
+    Source,
+    find_stack_variable_uses,
+    read_stack,
+)
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import find_unsupported_features
 from simswarm.scenario.loading.traefik import lint_traefik, list_routing_warnings
@@ -417,7 +422,7 @@ class _Loader:
             return None, self._problems
         self._problems += self._check_sweep_grid(reading, assumes=assumes)
         scenario = self._finalize_scenario(
-            resolve_hostnames(reading.scenario), settings, assumes=assumes
+            resolve_hostnames(reading.scenario), reading.stacks, settings, assumes=assumes
         )
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
@@ -431,12 +436,19 @@ class _Loader:
         return reading._replace(scenario=scenario), self._problems
 
     def _finalize_scenario(
-        self, scenario: Scenario, settings: Settings, *, assumes: bool
+        self,
+        scenario: Scenario,
+        stacks: Sequence[LoadedStack],
+        settings: Settings,
+        *,
+        assumes: bool,
     ) -> Scenario:
         """Record the scenario's input files, and drop env file variables that are never used."""
+        sources = stacks[0].sources if stacks and len(scenario.stack) == 1 else ()
         origin = replace(
             scenario.origin,
             named_files=tuple(self._named.names),
+            stack_files=tuple(source.document.file for source in sources if not source.base),
             input_files=tuple(self._named.paths),
             file_warnings=self._named.warnings,
             is_changed=bool(settings),

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
-from simswarm.scenario.loading.externals import list_available_resources, list_required_resources
+from simswarm.scenario.loading.externals import find_missing_resources
 from simswarm.scenario.loading.node_traits import choose_traits, traits_to_node_settings
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import shorten_image_name
@@ -92,13 +92,7 @@ def list_external_resource_settings(scenario: Scenario) -> Iterator[Setting]:
     """Yield settings that declare the external resources which the scenario doesn't provide."""
     if not scenario.cluster.formed:
         return
-    available = list_available_resources(scenario)
-    missing: dict[str, dict[str, None]] = {}
-    for stack in scenario.all_stacks:
-        for (kind, name), _ in list_required_resources(stack.config):
-            if (kind, name) not in available:
-                missing.setdefault(f"{kind}s", {})[name] = None
-    for kinds, names in missing.items():
+    for kinds, names in find_missing_resources(scenario).items():
         declared = getattr(scenario.cluster.existing, kinds)
         value: Any = [*declared, *names]
         if isinstance(declared, Mapping) and any(declared.values()):

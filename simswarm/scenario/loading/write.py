@@ -46,6 +46,8 @@ def format_scenario(
     `overrides` are top-level keys to add or replace, in scenario syntax.
     """
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
+    if "seed" in scenario.model_fields_set:
+        data["seed"] = scenario.seed  # even the default, or `simswarm run` would try other seeds
     if (
         "cluster" not in data
         and not scenario.assumed

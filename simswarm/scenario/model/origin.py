@@ -23,6 +23,10 @@ class Origin:
     """The source document of a hunt, used to locate errors that only the hunt detects."""
     named_files: tuple[str, ...] = field(default=(), compare=False)
     """The names of the files that the scenario refers to."""
+    stack_files: tuple[str, ...] = field(default=(), compare=False)
+    """The paths of the stack's files; empty if the stack is inline, or not the only one."""
+    variable_options: tuple[str, ...] = field(default=(), compare=False)
+    """The words of `--env` and `--env-file` on the command line, without secret values."""
     input_files: tuple[Path, ...] = field(default=(), compare=False, repr=False)
     """The absolute paths of the scenario file and the files it read. Saving never overwrites them.
     """

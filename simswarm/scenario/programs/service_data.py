@@ -166,7 +166,7 @@ def find_mount_point(image: KnownImage, directory: DataDirectory) -> str:
     return next((path for path in image.volumes if is_inside(directory.path, path)), directory.base)
 
 
-def get_node_name_setting(image: KnownImage, container: ContainerSpec) -> str:
+def _get_node_name_setting(image: KnownImage, container: ContainerSpec) -> str:
     """Return the value of the variable that sets the server's node name; empty if it is unset."""
     variables = dict(variable.partition("=")[::2] for variable in container.env)
     return variables.get(image.node_name_variable or "", "")
@@ -181,6 +181,33 @@ def has_identity_of_node(container: ContainerSpec) -> bool:
 def is_fixed_hostname(name: str) -> bool:
     """Return True if a `hostname` setting gives the successive tasks of a slot the same name."""
     return bool(name) and _TASK_IDENTITY.search(name) is None
+
+
+def has_changing_name(
+    data: ServiceData, container: ContainerSpec, *, is_on_host_network: bool
+) -> bool:
+    """Return True if a server names its data directory after a name that no other task has.
+
+    Args:
+        data: The data of the server.
+        container: Its spec, in which the templates are not expanded.
+        is_on_host_network: True if it is attached to the network `host`.
+    """
+    if data.image.node_name_variable is None or not data.runs_server:
+        return False
+    if find_changing_name_variable(data, container):
+        return True
+    host = _get_node_name_setting(data.image, container).partition("@")[2] or container.hostname
+    if not host:  # Docker uses the container's ID, or on the host network the node's name.
+        return not is_on_host_network
+    return not is_fixed_hostname(host)
+
+
+def find_changing_name_variable(data: ServiceData, container: ContainerSpec) -> str | None:
+    """Return the variable that gives each task of a server another node name, if there is one."""
+    name = _get_node_name_setting(data.image, container)
+    is_changing = data.runs_server and name and not is_fixed_hostname(name)
+    return data.image.node_name_variable if is_changing else None
 
 
 def _may_hold_data(directory: DataDirectory, image: KnownImage, is_data_server: bool) -> bool:
@@ -316,7 +343,7 @@ def _find_program_directories(
         is_exclusive = image.is_exclusive
         hostname = None
         if image.node_name:
-            node, _, host = get_node_name_setting(image, container).partition("@")
+            node, _, host = _get_node_name_setting(image, container).partition("@")
             hostname = host or container.hostname
             if hostname:
                 path = posixpath.join(path, f"{node or image.node_name}@{hostname}")

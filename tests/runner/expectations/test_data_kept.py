@@ -61,6 +61,55 @@ def test_on_the_same_node_only_an_unnamed_volume_is_lost(volumes, verdict):
     assert judged(RESTART, volumes=volumes, where=PINNED).verdict == verdict
 
 
+def judge_broker(keys: dict[str, object], events: list[dict[str, str]]) -> ExpectationResult:
+    broker = {"image": "rabbitmq:3.13", "volumes": ["local:/var/lib/rabbitmq"]} | keys
+    on_nfs = {"driver_opts": {"type": "nfs", "o": "addr=10.0.0.1", "device": "/mq"}}
+    scenario = {
+        "simswarm": 1,
+        "cluster": {"managers": 1, "workers": 1},
+        "stack": {
+            "services": {"mq": broker},
+            "volumes": {"local": {}, "shared": on_nfs},
+            "networks": {"outside": {"external": True, "name": "host"}},
+        },
+        "events": events,
+        "expect": [{"data_kept": {"service": "mq"}}],
+    }
+    (result,) = simswarm.run(scenario).expectations
+    return result
+
+
+@pytest.mark.parametrize(
+    ("keys", "changing_setting"),
+    [
+        ({}, "hostname"),
+        ({"hostname": "{{.Task.Name}}"}, "hostname"),
+        ({"environment": ["RABBITMQ_NODENAME=hare"]}, "hostname"),
+        ({"environment": ["RABBITMQ_NODENAME={{.Task.ID}}@mq"]}, "RABBITMQ_NODENAME"),
+        ({"hostname": "mq-{{.Task.Slot}}"}, None),
+        ({"environment": ["RABBITMQ_NODENAME=rabbit@localhost"]}, None),
+        ({"networks": ["outside"]}, None),
+    ],
+)
+def test_a_directory_that_is_named_after_the_task_is_lost(keys, changing_setting):
+    pinned = {"deploy": {"placement": {"constraints": [PINNED]}}}
+    result = judge_broker(keys | pinned, [{"at": "5s", "docker": "service update --force mq"}])
+    assert result.verdict == ("fail" if changing_setting else "pass")
+    assert (f"named after its {changing_setting}," in result.message) is bool(changing_setting)
+
+
+@pytest.mark.parametrize(
+    ("keys", "verdict"), [({"hostname": "mq"}, "pass"), ({"networks": ["outside"]}, "fail")]
+)
+def test_a_directory_that_is_named_after_the_node_does_not_move(keys, verdict):
+    shared = {"volumes": ["shared:/var/lib/rabbitmq"]}
+    assert judge_broker(keys | shared, [{"at": "5s", "drain": "running(mq)"}]).verdict == verdict
+
+
+def test_a_changing_name_is_undecided_until_a_task_is_replaced():
+    assert judge_broker({}, []).verdict == "undecided"
+
+
 def test_an_update_to_another_volume_loses_the_data():
     update = "{at: 10s, docker: 'service update --mount-add src=new,dst=/data db'}"
     assert judged(update, where=PINNED).verdict == "fail"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path
 
 import pytest
@@ -119,26 +120,21 @@ def test_a_failure_with_another_cause_or_remedy_gets_no_hint(api, expectation, e
     assert run_for_hints(build_scenario(api, expectation, events=events)) == {}
 
 
-PIN = (
-    "Pin api to the node that has its data: "
-    "set `placement: {constraints: [node.hostname == NODE]}` under `deploy`. "
-    "A pinned service is down for as long as its node is."
-)
+AUDIT = "For a tested fix, run: simswarm audit"
 ADD_VOLUME = "Give api a named volume at /var/lib/postgresql/data."
 
 
 @pytest.mark.parametrize(
     ("api", "advice"),
     [
-        (POSTGRES | VOLUME, PIN),
-        (POSTGRES, f"{ADD_VOLUME} {PIN}"),
-        (POSTGRES | {"volumes": ["/var/lib/postgresql/data"]}, f"{ADD_VOLUME} {PIN}"),
-        (POSTGRES | {"deploy": PINNED}, ADD_VOLUME),
+        (POSTGRES | VOLUME, AUDIT),
+        (POSTGRES, f"{ADD_VOLUME} {AUDIT}"),
+        (POSTGRES | {"volumes": ["/var/lib/postgresql/data"]}, f"{ADD_VOLUME} {AUDIT}"),
     ],
 )
-def test_data_that_was_left_behind_needs_a_volume_and_a_constraint(api, advice):
+def test_data_that_was_left_behind_needs_a_volume_and_an_audit(api, advice):
     hints = run_for_hints(build_scenario(api, DATA_KEPT))
-    assert hints == {"pin-data": f"The data of api was left behind. {advice}"}
+    assert hints == {"pin-data": f"The data of api was left behind. {advice} STACK"}
 
 
 def test_a_pinned_service_with_a_named_volume_keeps_its_data():
@@ -146,10 +142,79 @@ def test_a_pinned_service_with_a_named_volume_keeps_its_data():
     assert run_for_hints(scenario, "pass") == {}
 
 
-def test_replicas_of_a_database_must_not_be_pinned_together():
-    api = POSTGRES | VOLUME | {"deploy": {"replicas": 2}}
-    scenario = build_scenario(api, DATA_KEPT, events=[CRASH | {"crash": "w1"}])
-    assert run_for_hints(scenario)["pin-data"].endswith("run only one of api.")
+def write_scenario_with_stack_files(api):
+    """Write `my shop/s.yaml` with its stack `a.yml`, and an override file `b.yml`."""
+    scenario = build_scenario(api, DATA_KEPT)
+    Path("my shop").mkdir()
+    Path("my shop/a.yml").write_text(json.dumps(scenario["stack"]))
+    Path("my shop/b.yml").write_text("services: {api: {stop_grace_period: 1s}}")
+    entries = (scenario | {"stack": "a.yml"}).items()
+    Path("my shop/s.yaml").write_text("".join(f"{k}: {json.dumps(v)}\n" for k, v in entries))
+
+
+def read_audit_command(capsys, *options):
+    assert run_command(["run", "my shop/s.yaml", "--format", "json", *options]) == 1
+    (hint,) = (
+        remark["message"]
+        for remark in json.loads(capsys.readouterr().out)["remarks"]
+        if remark["effect"] == "hint"
+    )
+    return shlex.split(hint.partition(AUDIT)[2])
+
+
+@pytest.mark.parametrize(
+    ("options", "files", "variables"),
+    [
+        ([], "my shop/a.yml", []),
+        (["--set", "stack=[my shop/a.yml, my shop/b.yml]"], "{0}/a.yml,{0}/b.yml", []),
+        (["--env", "DB_PASSWORD=hunter2"], "my shop/a.yml", ["--env", "DB_PASSWORD"]),
+    ],
+)
+def test_the_audit_command_has_the_files_and_variables_of_the_run(
+    tmp_path, monkeypatch, capsys, options, files, variables
+):
+    monkeypatch.chdir(tmp_path)
+    write_scenario_with_stack_files(POSTGRES | VOLUME | {"environment": ["P=$DB_PASSWORD"]})
+    files = files.format((tmp_path / "my shop").as_posix())  # `--set` makes paths absolute.
+    assert read_audit_command(capsys, *options) == [files, "--on", "my shop/s.yaml", *variables]
+
+
+@pytest.mark.slow
+def test_the_audit_command_adds_what_a_pin_alone_would_break(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    start_first = {"deploy": {"update_config": {"order": "start-first"}}}
+    write_scenario_with_stack_files(POSTGRES | VOLUME | start_first)
+    assert run_command(["audit", *read_audit_command(capsys), "--fix", "fixes.yml", "-j", "1"]) == 1
+    assert "stop-first" in Path("fixes.yml").read_text()
+    assert "constraints" in Path("fixes.yml").read_text()
+
+
+EXTERNAL = {"external": True}
+WITH_EXTERNALS = {
+    "services": {
+        "web": {"image": "web:1", "secrets": ["key"], "networks": ["edge"], "volumes": ["up:/up"]}
+    },
+    "secrets": {"key": EXTERNAL},
+    "networks": {"edge": EXTERNAL},
+    "volumes": {"up": EXTERNAL},
+}
+
+
+@pytest.mark.parametrize(
+    ("keys", "verdict"),
+    [
+        ({"stack": WITH_EXTERNALS, "begin": "converged"}, "fail"),
+        ({"stack": WITH_EXTERNALS}, "fail"),
+        ({"events": [{"at": "1s", "deploy": {"shop": WITH_EXTERNALS}}]}, "undecided"),
+    ],
+)
+def test_a_failed_deploy_names_all_external_resources_that_it_lacks(keys, verdict):
+    cluster = {"managers": 1, "workers": 0}
+    scenario = {"simswarm": 1, "cluster": cluster, "until": "10s", **keys}
+    hint = run_for_hints(scenario, verdict)["missing-external"]
+    assert hint.endswith("cluster: {existing: {networks: [edge], secrets: [key]}}")
+    existing = {"existing": {"networks": ["edge"], "secrets": ["key"]}}
+    assert run_for_hints(scenario | {"cluster": cluster | existing}, "pass") == {}
 
 
 def test_no_constraint_is_advised_for_a_lost_disk():
@@ -169,5 +234,5 @@ def test_the_hints_follow_the_verdicts_and_name_the_line_of_the_limit(
     assert run_command(["run", "s.yaml"]) == 1
     place = f"at s.yaml:{len(text.splitlines())}"
     data, outage = capsys.readouterr().out.partition(f"{place}\n")[2].splitlines()[:2]
-    assert data == f"  hint  The data of api was left behind. {PIN}"
+    assert data == f"  hint  The data of api was left behind. {AUDIT} s.yaml"
     assert outage.endswith(f"raise the limit {place}.")

@@ -16,9 +16,9 @@ from simswarm.scenario.programs.mount_contents import classify_mount
 from simswarm.scenario.programs.service_data import (
     DataDirectory,
     ServiceData,
+    find_changing_name_variable,
     find_service_data,
-    get_node_name_setting,
-    is_fixed_hostname,
+    has_changing_name,
     list_settings,
 )
 from simswarm.scenario.programs.services import KnownService
@@ -131,7 +131,8 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
     # A program that can run from memory may only load its data from a read-only mount.
     must_write = data.image.holds in ("database", "store") and not data.image.in_memory_command
     is_unwritable = must_write and data.read_only_target is not None
-    name_variable = _find_changing_name_variable(container, data)
+    is_on_host_network = any(network.target == "host" for network in service.spec.task.networks)
+    is_renamed = has_changing_name(data, container, is_on_host_network=is_on_host_network)
     return Storage(
         data=data,
         is_database=data.image.holds == "database",
@@ -143,29 +144,9 @@ def infer_storage(service: KnownService, scenario: Scenario) -> Storage:
         uncertain_directories=uncertain_directories,
         seems_shared=any(location.is_assumed_shared for location in mounted),
         has_data_mount=bool(mounted),
-        lacks_hostname=bool(mounted) and (bool(name_variable) or _lacks_hostname(service, data)),
-        changing_name_variable=name_variable,
+        lacks_hostname=bool(mounted) and is_renamed,
+        changing_name_variable=find_changing_name_variable(data, container),
     )
-
-
-def _find_changing_name_variable(container: ContainerSpec, data: ServiceData) -> str | None:
-    """Return the variable that gives each task of a server another node name, if there is one."""
-    name = get_node_name_setting(data.image, container)
-    is_changing = data.runs_server and name and not is_fixed_hostname(name)
-    return data.image.node_name_variable if is_changing else None
-
-
-def _lacks_hostname(service: KnownService, data: ServiceData) -> bool:
-    """Return True if each task of a server names its data directory after another host name."""
-    task = service.spec.task
-    variable = data.image.node_name_variable
-    if variable is None or not data.runs_server:
-        return False
-    host = get_node_name_setting(data.image, task.container).partition("@")[2]
-    name = host or task.container.hostname
-    if not name:  # Docker uses the container's ID, or on the host network the node's name.
-        return not any(network.target == "host" for network in task.networks)
-    return not is_fixed_hostname(name)
 
 
 def _holds_data(data: ServiceData, mount: Mount) -> bool:
