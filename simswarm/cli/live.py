@@ -4,7 +4,7 @@
     live up           start one process per node, and form a swarm
     live run FILE     run a scenario on that swarm, or on a temporary swarm
     live env          print the variables that point the docker client at the swarm
-    live watch        follow the swarm's trace
+    live watch        follow the swarm's story, or its trace
     live down         remove the swarm's processes, containers and files
 
 After an error, Ctrl-C or SIGTERM, `up` and `run` tear down what they started. After SIGKILL, `down`
@@ -62,6 +62,7 @@ from simswarm.quoting import format_command, quote
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
     from simswarm.live.masking import SwarmSecrets
+    from simswarm.live.options import LiveOptions
     from simswarm.live.preflight import BackendStatus
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
@@ -366,25 +367,40 @@ def watch(
         typer.Option("--for", metavar="DURATION", help="Stop after this duration, such as 30s."),
     ] = None,
 ) -> None:
-    """Follow the trace of a live swarm (read-only).
+    """Follow the story of a live swarm (read-only).
+
+    With --format ndjson, prints the trace's records instead.
 
     Example:
-        simswarm live watch --kind 'task.*' --for 30s
+        simswarm live watch
+        simswarm live watch --format ndjson --kind 'task.*' --for 30s
     """
+    from simswarm.cli.show import print_new_story_lines
     from simswarm.live.docker_swarm.world import DockerWorld
     from simswarm.live.masking import SwarmSecrets, mask_errors
+    from simswarm.live.story import watch_story
     from simswarm.live.supervisor.world import LiveWorld
 
+    if state.format == "text" and (kind or node):
+        raise InvalidUsage("--kind and --node filter records: add --format ndjson")
     folder = _get_state_directory(name, dir)
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
     secrets = SwarmSecrets(folder, world.hosts)
     world.on_applied = secrets.on_applied
-    world.add_observer(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
+    if state.format != "text":
+        world.add_observer(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:
         world.load_backlog()
-        world.run(time.monotonic_ns() + duration)
+        end = time.monotonic_ns() + duration
+        if state.format != "text":
+            world.run(end)
+            return
+        for lines in watch_story(world, secrets, end):
+            print_new_story_lines(lines)
+            if state.is_stdout_closed:
+                return
     except KeyboardInterrupt:
         pass  # Ctrl-C is the normal way to stop watching.
     except Exception:
@@ -452,7 +468,7 @@ def run(
         simswarm live run scenario.yaml --swarm docker
     """
     from simswarm.cli import show
-    from simswarm.cli.progress import show_simulation_progress
+    from simswarm.cli.progress import print_in_background, show_spinner
     from simswarm.live.runner import InterruptedRun
     from simswarm.live.session import run_live
 
@@ -466,26 +482,38 @@ def run(
     check_run_outputs(out, trace)
     end = None if until is None else parse_duration_option(until, "--until")
     show.print_header(scenario, scenario.seed)
-    again = [] if engine == "docker" else ["--engine", engine]
-    again += ["--on", on] if on else []
-    again += [] if swarm == "simswarm" else ["--swarm", swarm]
-    again += ["--allow-privileges"] if allow_privileges else []
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
     arguments = build_rerun_arguments(file, [*(set or ()), *ending], env, env_file)
     arguments += format_strategy_option(scenario.cluster.strategy)
     stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
-    try:
-        with show_simulation_progress("ran") as progress:
+    interruption = None
+    with (
+        show_spinner("starting the swarm") as show_progress,
+        print_in_background(print_status, show_progress, show.print_new_story_lines) as printers,
+    ):
+        say, progress, tell = printers
+        try:
             finished_run = run_live(
-                scenario, folder, options, print_status, until=end, progress=progress
+                scenario, folder, options, say, until=end, progress=progress, tell=tell
             )
-    except InterruptedRun as interrupted:
-        _report_run(interrupted.run, arguments, again, out, trace)
-        raise
-    _report_run(finished_run, arguments, again, out, trace)
+        except InterruptedRun as interrupted:
+            finished_run, interruption = interrupted.run, interrupted
+        # Save the run within this block, whose end may wait for the reader of a pipe.
+        saved = _save_run(finished_run, out, trace)
+    _report_run(finished_run, arguments, _format_live_options(options), saved)
+    if interruption is not None:
+        raise interruption
     if stays_up and folder.exists:
         _print_running_swarm_hints(name, dir, has_hosts=options.has_hosts)
     raise typer.Exit(VERDICTS[finished_run.verdict])
+
+
+def _format_live_options(options: LiveOptions) -> list[str]:
+    """Return the arguments that repeat a run with the same kind of swarm and machines."""
+    words = [] if options.engine == "docker" else ["--engine", options.engine]
+    words += ["--on", ",".join(options.on)] if options.on else []
+    words += [] if options.kind == "simswarm" else ["--swarm", options.kind]
+    return [*words, "--allow-privileges"] if options.allow_privileges else words
 
 
 def _print_running_swarm_hints(name: str, dir: Path | None, *, has_hosts: bool) -> None:
@@ -513,28 +541,30 @@ def _exit_if_unsupported(problems: list[Problem]) -> None:
         raise typer.Exit(LIVE)
 
 
-def _report_run(
-    finished_run: Run,
-    arguments: list[str],
-    options: list[str],
-    out: Path | None,
-    trace: Path | None,
-) -> None:
-    from simswarm.cli import show
-    from simswarm.live.containers import describe_real_images
+def _save_run(finished_run: Run, out: Path | None, trace: Path | None) -> Path | str:
+    """Save a run's bundle and trace. Return the bundle's path, or the reason for a failure."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
     mark = finished_run.result["trace_digest"].removeprefix("sha256:")[:6]
     path = (out or DEFAULT_FOLDER) / f"{finished_run.scenario.name}-live-{mark}.swrun"
-    unsaved = ""
     try:
         if trace is not None:
             write_trace(trace, finished_run._records)
         finished_run.save(path, live=True)
     except OSError as error:  # Still print the verdict if the files can't be saved.
-        unsaved = f"{error.filename or path} can't be written: {error.strerror or error}"
         finished_run.result["bundle"] = None
-    show.print_run_story(finished_run._story_lines(), finished_run._records)
+        return f"{error.filename or path} can't be written: {error.strerror or error}"
+    return path
+
+
+def _report_run(
+    finished_run: Run, arguments: list[str], options: list[str], saved: Path | str
+) -> None:
+    """Print what follows a run's story. `saved` is the result of `_save_run`."""
+    from simswarm.cli import show
+    from simswarm.live.containers import describe_real_images
+
+    print_detail()
     show.print_impact(finished_run)
     show.print_checks(finished_run)
     for name in (
@@ -549,15 +579,15 @@ def _report_run(
     print_detail(
         "", f"  again     {again}", f"  simulated {show.format_run_command(*arguments)}", wrap=False
     )
-    if unsaved:
-        print_status(f"  note  {unsaved}", style="bold red")
+    if isinstance(saved, str):
+        print_status(f"  note  {saved}", style="bold red")
     else:
-        print_detail(f"  trace     simswarm trace {quote(path)}", wrap=False)
+        print_detail(f"  trace     simswarm trace {quote(saved)}", wrap=False)
         is_spread = finished_run.scenario.cluster.strategy.is_spread  # `validate` needs it.
         if is_spread and finished_run.result["live"]["engine"] != "none":
             print_detail(
                 "  compare   "
-                + format_command("simswarm", "validate", *arguments, "--bundle", path),
+                + format_command("simswarm", "validate", *arguments, "--bundle", saved),
                 wrap=False,
             )
     print_detail()

@@ -6,6 +6,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from simswarm.cli.state import print_status, state
@@ -71,6 +72,23 @@ def show_simulation_progress(verb: str = "simulated") -> Iterator[Callable[[int,
 
     with show_progress_bar(columns, total=1) as report:
         yield update
+
+
+@contextmanager
+def print_in_background(*printers: Callable[[Any], None]) -> Iterator[list[Callable[[Any], None]]]:
+    """Yield a callback for each printer that returns at once, and leaves the call to a thread.
+
+    A write blocks if nobody reads the pipe, and a live run would then miss the times of its events.
+    The output keeps its order, and the end of the block waits until all of it has been written.
+    """
+    from concurrent.futures import ThreadPoolExecutor
+
+    def submit(printer: Callable[[Any], None], content: object) -> None:
+        # A failed write is ignored, because the report that follows meets the same error.
+        writer.submit(printer, content)
+
+    with ThreadPoolExecutor(1) as writer:
+        yield [partial(submit, printer) for printer in printers]
 
 
 def format_time_left(seconds: float) -> str:

@@ -31,7 +31,7 @@ from simswarm.cli.live_setup import (
 )
 from simswarm.cli.options import FILE, JOBS, SET, build_overrides, build_rerun_arguments, read_seeds
 from simswarm.cli.outputs import save_run
-from simswarm.cli.progress import show_run_progress, show_simulation_progress, show_spinner
+from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.state import (
     print_detail,
     print_result,
@@ -231,7 +231,6 @@ def _create_validator(scenario: Scenario, folder: Path) -> Validator:
         say=print_status,
         say_problem=lambda message, style: print_status(*split_message(message), style=style),
         show_wait=show_spinner,
-        show_real_run=partial(show_simulation_progress, "ran"),
         show_seeds=show_run_progress,
         save_run=save_run,
     )
@@ -314,7 +313,8 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
             wrap=False,
         )
     output = str(report.calibrated_file or _choose_calibrated_file_name())
-    if report.calibration is None and not validation.other_settings:
+    is_overloaded = any(run.is_overloaded for run in validator.runs)
+    if report.calibration is None and not (validation.other_settings or is_overloaded):
         command = format_command(
             "simswarm", "validate", *report.base_arguments, *saved, "--calibrate", output
         )

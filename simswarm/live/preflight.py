@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from simswarm.extras import MissingExtra, needed_by
 from simswarm.files.problems import Problem
 from simswarm.live.docker_swarm.ipvs import check_without_ipvs
+from simswarm.live.load import describe_overload, measure_load
 from simswarm.live.options import LiveOptions
 from simswarm.live.session import plan_hosts
 from simswarm.live.supervisor.state import StateFolder
@@ -64,7 +65,11 @@ def check_backend_and_scenario(
     reading: Reading, options: LiveOptions
 ) -> tuple[BackendStatus, list[Problem]]:
     """Probe the machines, and return their state with the problems of running a scenario there."""
+    load = None if options.on else measure_load()  # before the probes add to it
     backend = _check_backend(reading.scenario, options)
+    if note := describe_overload(load, "is"):
+        unmet = (*backend.unmet_requirements, UnmetRequirement(note, is_fatal=False))
+        backend = replace(backend, unmet_requirements=unmet)
     has_image = _make_image_lookup(reading.scenario, options)
     return backend, check_live_support(reading, options, has_image, lacks_ipvs=backend.lacks_ipvs)
 

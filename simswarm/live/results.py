@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 
 from simswarm.check.invariant import Invariant
 from simswarm.live.docker_swarm.polling import PERIOD
 from simswarm.live.hosts.plan import describe_version_mismatch
+from simswarm.live.load import describe_overload, measure_load
 from simswarm.live.options import LiveOptions
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.support import list_live_remarks
@@ -28,6 +30,11 @@ class RealTimeResultBuilder(ResultBuilder):
         super().__init__(parts)
         self._live = world
         self._options = options
+
+    @cached_property
+    def _load(self) -> float | None:
+        """The load per CPU at the end of the run, measured once so that its note agrees with it."""
+        return measure_load(self._live.record.hosts)
 
     def _decide_expectations(self) -> list[ExpectationResult]:
         return [self._review(result) for result in super()._decide_expectations()]
@@ -83,6 +90,8 @@ class RealTimeResultBuilder(ResultBuilder):
             },
             "engine_version": record.engine_version or None,
         }
+        if self._load is not None:
+            result["live"]["load"] = self._load
         if (fleet := self._live.fleet) is not None:
             plan = fleet.plan
             result["live"]["machines"] = {
@@ -107,6 +116,8 @@ class RealTimeResultBuilder(ResultBuilder):
         faults = [f"host fault: {text}" for text in self._live.host_faults.lines()]
         for message in (*self._live.fault_warnings, *faults):
             remarks.append(Remark("live-fault", "note", message))
+        if overload := describe_overload(self._load, "was"):
+            remarks.append(Remark("overload", "note", overload))
         return remarks
 
 

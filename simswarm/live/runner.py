@@ -62,6 +62,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import join_names
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
@@ -218,6 +219,28 @@ class RealTimeRunner(ScenarioRunner):
             done.result["interrupted"] = True
             raise InterruptedRun(done)
         return done
+
+    def describe_progress(self, now: Instant, end: Instant) -> str:
+        """Describe how far the run is, given the arguments of a `Progress` callback."""
+        seconds = now // SECOND
+        if not end:
+            return "waiting until the swarm has converged" if now else "forming the swarm"
+        until = self.length.until
+        if until is not None and now < until:
+            return f"ran {seconds} of {until / SECOND:g} s"
+        return f"ran {seconds} s, waiting for {self._describe_awaited(now)}"
+
+    def _describe_awaited(self, now: Instant) -> str:
+        if self.length.timeline_end is not None:
+            return "the last responses"
+        if now < self.simulation.timeline.get_required_end_time():
+            return "the next event"
+        names = [
+            f"'{checker.name}'"
+            for checker in self.simulation.expectations.checkers
+            if now < (checker.get_required_end_time() or 0)
+        ]
+        return join_names(list(dict.fromkeys(names))) if names else "the swarm to settle"
 
     def finish(self) -> Run:
         """Return the finished run. It is undecided if there is an `undecided_reason`."""

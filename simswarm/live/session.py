@@ -7,13 +7,14 @@ to keep the swarm and the run ended normally.
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from simswarm.extras import needed_by
 from simswarm.live.containers import prepare_containers
 from simswarm.live.docker_swarm.world import DockerWorld
 from simswarm.live.hosts.plan import HostPlan, choose_debian_release, describe_version_mismatch
+from simswarm.live.load import describe_overload, measure_load
 from simswarm.live.masking import build_masker, fingerprint_secrets, mask_errors, mask_run
 from simswarm.live.options import LiveOptions
 from simswarm.live.runner import (
@@ -23,13 +24,14 @@ from simswarm.live.runner import (
     create_live_runner,
     take_over_live_swarm,
 )
+from simswarm.live.story import run_and_tell
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import TakedownResult, take_down
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.watchdog import start_watchdog
+from simswarm.report.story.lines import Line
 from simswarm.runner.bootstrap import build_joining_config, build_node_configs
 from simswarm.runner.results.run import Run
-from simswarm.runner.stepper import Progress
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -47,14 +49,18 @@ def run_live(
     say: Say,
     *,
     until: Duration | None = None,
-    progress: Progress | None = None,
+    progress: Say = lambda text: None,
+    tell: Callable[[Sequence[Line]], None] = lambda lines: None,
 ) -> Run:
     """Run a scenario in real time on a live swarm.
 
     The swarm recorded in `folder` is reused if it exists; otherwise a new swarm is started.
 
+    `progress` receives a status line, and `tell` the new lines of the story, about once a second.
+    The run waits for these callbacks and for `say`.
+
     The caller has checked the scenario (`support.py`). Secret values are masked in the run, in
-    errors and in the messages for `say`.
+    errors and in everything that the callbacks receive.
 
     Raises:
         FailedPrecondition: the directory's swarm doesn't match the scenario.
@@ -69,10 +75,14 @@ def run_live(
 
     def run_on(world: AnyLiveWorld) -> Run:
         world.save_secret_fingerprints(fingerprint_secrets(masker))
-        return create_live_runner(
+        runner = create_live_runner(
             scenario, world, until=until, allow_privileges=options.allow_privileges
-        ).run(progress)
+        )
+        return run_and_tell(runner, masker, tell, progress)
 
+    load = None if options.on else measure_load(folder.load().hosts if folder.exists else None)
+    if note := describe_overload(load, "is"):
+        say(note)
     try:
         with mask_errors(masker):
             return mask_run(_run_on_swarm(run_on, scenario, folder, options, say_masked))

@@ -509,7 +509,7 @@ def test_the_total_of_a_progress_line_never_decreases(capsys, monkeypatch):
     monkeypatch.setattr(progress.state, "format", "text")
     monkeypatch.setattr(progress.state, "quiet", False)
     monkeypatch.setattr(progress.state, "progress", True)
-    with progress.show_simulation_progress("ran") as shown:
+    with progress.show_simulation_progress() as shown:
         for now, end in ((1, 24), (11, 30), (22, 24), (32, 59)):
             shown(now * 10**9, end * 10**9)
     totals = [line.split()[3] for line in capsys.readouterr().err.splitlines()]

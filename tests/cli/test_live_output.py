@@ -8,6 +8,8 @@ import pytest
 
 from simswarm.cli.app import run
 from simswarm.extras import MissingExtra
+from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.load import measure_load
 from simswarm.live.supervisor import takedown, world
 from simswarm.live.supervisor.state import StateFolder
 
@@ -57,6 +59,40 @@ def test_unchecked_invariants_are_named_only_with_verbose(capsys):
         output = capsys.readouterr().out
         assert "invariants are not checked in live runs" in output
         assert ("one vote per term" in output) == bool(options)
+
+
+@pytest.fixture
+def set_load(monkeypatch):
+    """Return a function that sets the load average of a machine with two CPUs."""
+    monkeypatch.setattr("os.cpu_count", lambda: 2)
+    return lambda load: monkeypatch.setattr("os.getloadavg", lambda: (load, 0, 0))
+
+
+@pytest.mark.parametrize(("load", "is_overloaded"), [(3.8, False), (4.0, True)])
+def test_check_names_an_overload_and_refuses_nothing(load, is_overloaded, set_load, capsys):
+    set_load(load)
+    Path("a.yaml").write_text("simswarm: 1\nuntil: 1s")
+    assert run(["live", "check", "a.yaml", "--engine", "none"]) == 0
+    assert ("the machine is overloaded" in capsys.readouterr().out) is is_overloaded
+
+
+@pytest.mark.slow
+def test_a_run_records_an_overload_and_names_it_before_it_starts(set_load, capsys):
+    set_load(7.0)
+    cluster = "{managers: 1, workers: 0, raft: {tick: 100ms}}"
+    Path("a.yaml").write_text(f"simswarm: 1\ncluster: {cluster}\nuntil: 100ms\n")
+    run(["live", "run", "a.yaml", "--engine", "none", "--format", "json"])
+    printed = capsys.readouterr()
+    result = json.loads(printed.out)
+    assert "the machine is overloaded (a load of 3.5 per CPU)" in printed.err
+    assert (result["verdict"], result["live"]["load"]) == ("pass", 3.5)
+    assert any("the machine was overloaded" in warning for warning in result["warnings"])
+
+
+def test_the_local_load_is_not_recorded_for_hosts_on_other_machines(set_load):
+    set_load(7.0)
+    plans = [HostPlan((MachineRecord(name, ()),), ("m1",), "forky") for name in ("", "lab-a")]
+    assert [measure_load(plan) for plan in plans] == [3.5, None]
 
 
 def test_the_command_that_removes_a_swarm_names_its_directory(tmp_path):
@@ -109,5 +145,7 @@ def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
     monkeypatch.setattr(world, "LiveWorld", World)
     monkeypatch.setattr(StateFolder, "load", lambda self: SimpleNamespace(kind="simswarm"))
     filters = ["--kind", "task.*", "--kind", "raft.*", "--node", "m*", "--node", "w1"]
-    assert run(["live", "watch", *filters]) == 0
+    assert run(["live", "watch", *filters]) == 2
+    assert "add --format ndjson" in capsys.readouterr().err
+    assert run(["live", "watch", "--format", "ndjson", *filters]) == 0
     assert capsys.readouterr().out == "task.state m1\nraft.role w1\n"

@@ -141,7 +141,7 @@ def test_a_bundle_cannot_suggest_a_command(printed, tmp_path):
                 target.writestr(name, meta if name == "meta.json" else source.read(name))
         return forged
 
-    for field in ("simswarm", "model_version", "format", "load", "live"):
+    for field in ("simswarm", "model_version", "format", "live"):
         code, out, err = printed("replay", forge(**{field: "0.1.0; touch owned"}))
         assert code == 2
         assert field in err

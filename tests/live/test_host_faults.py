@@ -246,12 +246,17 @@ def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
         wait_until(lambda: "w1: up again" in log.read_text())
         assert sorted(state.processes().values()) == ["m1", "w1"]
         assert "w2" not in log.read_text()
-        assert simswarm(["live", "watch", "--for", "500ms", "--kind", "process.*"]) == 0
+        watch = ["live", "watch", "--format", "ndjson", "--for", "500ms"]
+        assert simswarm([*watch, "--kind", "process.*"]) == 0
         seen = [json.loads(text) for text in capsys.readouterr().out.splitlines()]
         assert [(one["node"], one["kind"]) for one in seen] == [
             ("w1", "process.crash"),
             ("w1", "process.restart"),
         ]
+        assert simswarm(["live", "watch", "--for", "600ms"]) == 0
+        story = capsys.readouterr().out
+        assert "0.0s  swarm is up, leader m1" in story.splitlines()[0]
+        assert story.count("killed by SIGKILL") == 1
     finally:
         assert simswarm(["live", "down"]) == 0
     assert find_watchdog_processes(label) == []

@@ -40,6 +40,7 @@ from simswarm.worlds.live.traces import Watermark
 from tests.live.supervisors import Supervisor
 
 FAST = "{managers: 3, workers: 2, raft: {tick: 100ms}, dispatcher_heartbeat: 1s}"
+WATCH_RECORDS = ["live", "watch", "--format", "ndjson", "--for", "500ms"]
 KILLS = """
 simswarm: 1
 name: kills
@@ -103,7 +104,7 @@ def test_a_swarm_of_processes_comes_up_and_goes_away(here: Path, capsys: Any) ->
         os.kill(node["pid"], 0)
     assert simswarm(["live", "up", "--engine", "none"]) == 6
     assert "live down" in capsys.readouterr().err
-    assert simswarm(["live", "watch", "--for", "500ms", "--kind", "node.state"]) == 0
+    assert simswarm([*WATCH_RECORDS, "--kind", "node.state"]) == 0
     lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert {line["subject"] for line in lines if line["to"] == "ready"} == set(told["nodes"])
     assert [line["t"] for line in lines] == sorted(line["t"] for line in lines)
@@ -123,7 +124,7 @@ def test_watch_merges_a_long_backlog_by_the_records_own_times(here: Path, capsys
         trace.unlink()
         trace.write_bytes(padded)
         capsys.readouterr()
-        assert simswarm(["live", "watch", "--for", "500ms"]) == 0
+        assert simswarm(WATCH_RECORDS) == 0
         lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     finally:
         assert simswarm(["live", "down"]) == 0

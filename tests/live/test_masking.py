@@ -79,6 +79,8 @@ def quote_in_task_records(monkeypatch, password):
         if isinstance(entry, Observed) and entry.kind == "task.state":
             error = "exec: " + json.dumps(f"migrate --password {password}")
             fields = dict(entry.fields) | {"error": error}
+            if fields["to"] == "running":  # The story quotes only the error of a failed task.
+                fields["to"] = "failed"
             entry = Observed(entry.at, entry.kind, tuple(fields.items()))
         add_entry(world, node, entry)
 
@@ -117,18 +119,20 @@ def test_a_password_that_is_a_name_changes_no_name_image_or_verdict(capsys, monk
 
 
 @pytest.mark.slow
-def test_watch_masks_the_secrets_of_an_earlier_run(capsys, monkeypatch):
+def test_the_story_and_watch_mask_the_secrets_of_a_run(capsys, monkeypatch):
     quote_in_task_records(monkeypatch, PASSWORD)
     try:
-        run_live(*IN_MEMORY, "--keep")
-        assert MARK not in "".join(read_outputs(capsys).values())
+        run_live("--engine", "none", "--until", "2s", "--keep")
+        outputs = read_outputs(capsys)
         assert MARK not in Path(".simswarm/live/default/swarm.json").read_text()
-        assert simswarm(["live", "watch", "--for", "100ms", "--kind", "task.state"]) == 0
+        for format in ("text", "ndjson"):
+            assert simswarm(["live", "watch", "--for", "100ms", "--format", format]) == 0
+            outputs[format] = capsys.readouterr().out
     finally:
         simswarm(["live", "down"])
-    printed = capsys.readouterr().out
-    assert "migrate --password" in printed
-    assert MARK not in printed
+    for name in ("terminal", "text", "ndjson"):
+        assert "migrate --password" in outputs[name]
+    assert [name for name, text in outputs.items() if MARK in text] == []
 
 
 @pytest.mark.parametrize("error", [Unavailable, RuntimeError])

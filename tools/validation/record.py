@@ -72,7 +72,7 @@ def add_results(attempt: Measurement, run: RealRun) -> Measurement:
     return replace(
         attempt,
         engine_version=run.result["live"]["engine_version"],
-        load=round(os.getloadavg()[0] / attempt.cpus, 2),
+        load=run.load,
         values=values,
         problems=tuple(problems),
     )

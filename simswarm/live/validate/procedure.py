@@ -46,7 +46,6 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import format_changes
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
-from simswarm.runner.stepper import Progress
 from simswarm.scenario.links import build_network_profile
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
@@ -68,8 +67,8 @@ class Frontend(NamedTuple):
     """Shows lines of text, with an optional `style`."""
     say_problem: Callable[[str, str], None]
     """Shows, in a style, a message that may quote several lines of foreign output."""
-    show_wait: Callable[[str], AbstractContextManager[object]]
-    show_real_run: Callable[[], AbstractContextManager[Progress]]
+    show_wait: Callable[[str], AbstractContextManager[Callable[[str], None]]]
+    """Its context yields a callback that replaces the status line."""
     show_seeds: Callable[[], AbstractContextManager[Callable[[int, int], None]]]
     """Its context yields a callback that takes the number of finished seeds and their total."""
     save_run: Callable[..., Path]
@@ -221,16 +220,15 @@ class Validator:
 
         folder = StateFolder(f"validate-{self.mark}-{name}")
         try:
-            with self.frontend.show_real_run() as progress:
+            with self.frontend.show_wait("starting the swarm") as progress:
                 done = run_live(scenario, folder, options, say_indented, progress=progress)
         except InterruptedRun as interrupted:
-            self._save_real_run(interrupted.run, options, name)
+            self._save_real_run(interrupted.run, name)
             raise
-        self._save_real_run(done, options, name)
+        self._save_real_run(done, name)
 
-    def _save_real_run(self, done: Run, options: LiveOptions, name: str) -> None:
-        load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
-        path = self.frontend.save_run(done, self._get_bundle_path(name), live=True, load=load)
+    def _save_real_run(self, done: Run, name: str) -> None:
+        path = self.frontend.save_run(done, self._get_bundle_path(name), live=True)
         self.runs.append(read_real_run(Bundle(path)))
         reason = f" ({done.why_undecided})" if done.why_undecided else ""
         self.frontend.say(f"  {done.verdict}{reason}: {path}")

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
 
 from simswarm.live.compare.tolerances import Tolerance
+from simswarm.live.load import REDUCE_LOAD_HINT, describe_overload
 from simswarm.live.validate.differences import Difference
 from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
@@ -13,7 +14,6 @@ from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 
 NOTABLE = Tolerance(0.3, 0.3, 0.25)
 """The tolerance within which real and simulated medians are considered equal."""
-REDUCE_LOAD_HINT = "stop other work on it, or spread the hosts with --on"
 MACHINE_QUANTITIES: dict[Quantity, str] = {
     "create": "creating a container",
     "start": "starting a container",
@@ -104,10 +104,10 @@ def _describe_docker_only_misses(
             unexplained.append(prediction.name)
     mismatch = "simswarm's nodes matched the simulation, but Docker's didn't"
     if explained:
+        advice = _advise_calibration(docker_runs, "calibrate first (--calibrate FILE)")
         yield (
             f"{mismatch} ({', '.join(explained)}): the times measured in Docker differ enough to "
-            "explain that, so calibrate first (--calibrate FILE), and report the miss only if it "
-            "remains"
+            f"explain that, so {advice}, and report the miss only if it remains"
         )
     if unexplained:
         unless = ", unless a reason above explains it" if has_reasons else ""
@@ -115,6 +115,13 @@ def _describe_docker_only_misses(
             f"{mismatch} ({', '.join(unexplained)}): simswarm's model of Swarm differs from "
             f"Docker{unless}. Trust Docker's column, and please report it with the bundles"
         )
+
+
+def _advise_calibration(runs: Sequence[RealRun], advice: str) -> str:
+    """Return the advice to calibrate, unless the runs' times are those of an overloaded machine."""
+    return (
+        "measure again without the overload" if any(run.is_overloaded for run in runs) else advice
+    )
 
 
 def _may_calibration_fix(
@@ -198,9 +205,10 @@ def _explain_timing_differences(
 ) -> Iterator[str]:
     """Describe the measured machine and container timings that differ from the scenario's."""
     simulated = [span for sample in samples for span in sample.spans]
+    advice = _advise_calibration(runs, "--calibrate FILE saves the scenario with such times")
     for quantity, words in MACHINE_QUANTITIES.items():
         for text, _ in _compare_medians(simulated, runs, quantity, None):
-            yield f"{words} took {text}: --calibrate FILE saves the scenario with such times"
+            yield f"{words} took {text}: {advice}"
     for image in sorted({span.image for span in simulated if span.image}):
         is_stubbed = any(image in run.stub_images for run in runs)
         for quantity, words in IMAGE_QUANTITIES.items():
@@ -211,10 +219,7 @@ def _explain_timing_differences(
                 elif quantity == "exit":
                     yield f"{image} {words} {text}: set its `exit.after` under `images`"
                 else:
-                    yield (
-                        f"{image} {words} {text}: --calibrate FILE saves the scenario with that "
-                        "time"
-                    )
+                    yield f"{image} {words} {text}: {advice}"
 
 
 def _explain_stub_time(quantity: Quantity, *, is_slower: bool) -> str:
@@ -279,11 +284,8 @@ def _is_too_fast(real: Cell, prediction: Prediction) -> bool:
 
 
 def _describe_overload(runs: Sequence[RealRun]) -> Iterator[str]:
-    if loads := [run.load for run in runs if run.is_overloaded]:
-        yield (
-            f"the machine was overloaded (a load of {max(loads):.1f} per CPU), which makes "
-            f"everything late: {REDUCE_LOAD_HINT}"
-        )
+    if note := describe_overload(max((run.load for run in runs), default=None), "was"):
+        yield note
 
 
 def _describe_disturbances(runs: Sequence[RealRun]) -> Iterator[str]:

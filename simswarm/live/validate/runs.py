@@ -11,6 +11,7 @@ from typing import Any, Literal
 from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.live.containers import describe_real_images
+from simswarm.live.load import OVERLOAD
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
 from simswarm.parallel.executor import get_job_result
 from simswarm.runner.expectations.checker import Verdict
@@ -86,8 +87,8 @@ class RealRun:
 
     @property
     def is_overloaded(self) -> bool:
-        """True if the load average was at least 2 per CPU."""
-        return self.load >= 2
+        """True if the machine was overloaded at the end of the run."""
+        return self.load >= OVERLOAD
 
     def find_fault_before(self, t: float | None) -> str:
         """Return the first machine fault up to time `t` (any time if None), or "" if none."""
@@ -136,7 +137,7 @@ def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
         deviations=_list_scenario_deviations(bundle),
         round_trips=tuple(float(seconds) for trip in trips for seconds in trip.get("seconds")),
         lost_trips=sum(int(trip.get("lost")) for trip in trips),
-        load=float(bundle.meta.get("load") or 0),
+        load=float(result["live"].get("load") or 0),
     )
 
 

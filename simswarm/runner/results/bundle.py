@@ -74,7 +74,6 @@ class _BundleMetadata(msgspec.Struct):
     model_version: int = 0
     command: str = ""
     live: bool = False
-    load: float | None = None
     validation: str | None = None
     random_events: dict[str, dict[str, object]] = {}
     """The events whose random targets the locked scenario has pinned, as written, by index."""

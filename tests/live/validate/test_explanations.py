@@ -104,14 +104,14 @@ def test_the_report_shows_a_narrow_miss_with_enough_digits():
     assert "3.97 s is outside 4.00..7.50 s" in report(ExpectationOutcome("pass", 3.97))
 
 
-def find_reasons(simulated, in_docker, seconds):
+def find_reasons(simulated, in_docker, seconds, load=0.0):
     """Return the reasons for a Docker run that took `seconds`, where 5 s were simulated."""
     seed = replace(SEED, spans=simulated)
     sample = Sample({"x": ExpectationOutcome("pass", seconds)}, {}, NOTHING, in_docker)
     stubs = frozenset({"x:1"})
     runs = [
         RealRun("live", "", seed, {"live": {}}, stub_images=stubs),
-        RealRun("docker", "", sample, {"live": {}}, stub_images=stubs),
+        RealRun("docker", "", sample, {"live": {}}, stub_images=stubs, load=load),
     ]
     return evaluate(SCENARIO, [seed] * 20, runs).reasons
 
@@ -152,6 +152,12 @@ def test_calibration_comes_before_a_bug_report_if_measured_times_cover_the_miss(
     last = find_reasons((Span("start", 3.5),), real, seconds)[-1]
     assert ("calibrate first" in last) is is_explained
     assert ("model of Swarm differs" in last) is not is_explained
+
+
+def test_the_times_of_an_overloaded_machine_are_no_reason_to_calibrate():
+    reasons = find_reasons((Span("start", 3.5),), (Span("start", 7.0),), 10.5, load=2.0)
+    assert "measure again without the overload" in reasons[-1]
+    assert not any("calibrate" in reason for reason in reasons)
 
 
 def test_a_slow_stub_is_no_reason_to_calibrate():

@@ -69,7 +69,6 @@ def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(session, "run_live", run_live)
     monkeypatch.setattr(command, "check_before_run", lambda file, *_: (load_scenario(file), []))
-    monkeypatch.setattr("os.getloadavg", lambda: (0, 0, 0))  # Other tests run at the same time.
     return names
 
 
@@ -163,14 +162,24 @@ def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
 
 @pytest.mark.slow
 def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
-    path = posing(settings={f"{OF_IMAGE}.start": "8s"}).save("a.swrun", load=3.5)
+    path = posing(settings={f"{OF_IMAGE}.start": "8s"}, load=3.5).save("a.swrun")
     found = validated([read_real_run(Bundle(path))])
     assert found.reasons[0].startswith("the machine was overloaded (a load of 3.5 per CPU)")
+    assert found.reasons[1].endswith("simulated 0.5 s: measure again without the overload")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("load", "is_advised"), [(1.9, True), (2.0, False)])
+def test_calibration_is_not_advised_after_an_overload(here, capsys, load, is_advised):
+    Path("crash.yaml").write_text(SCENARIO)
+    posing(load=load).save("a.swrun")
+    run(["validate", "crash.yaml", "--bundle", "a.swrun", *FEW])
+    assert ("--calibrate" in capsys.readouterr().out) is is_advised
 
 
 @pytest.mark.slow
 def test_overload_is_no_reason_for_a_run_that_was_too_fast(here):
-    real = read_real_run(Bundle(posing().save("a.swrun", load=3.5)))
+    real = read_real_run(Bundle(posing(load=3.5).save("a.swrun")))
     found = validated([real], **{f"{OF_IMAGE}.start": "12s"})
     assert found.reasons[0].startswith("starting a container took")
     assert not any("overloaded" in reason for reason in found.reasons)
