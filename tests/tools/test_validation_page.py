@@ -11,7 +11,8 @@ from tests.live.validate.fabricated import posing, saved
 from tests.paths import ROOT
 from tools.validation.__main__ import find_deviation_from_plan
 from tools.validation.measurements import PUBLISHED, read_measurements
-from tools.validation.page import draw_times, format_page
+from tools.validation.page import GROUPS, draw_times, format_page
+from tools.validation.plan import SCENARIOS
 from tools.validation.record import add_results
 from tools.validation.scoring import Accuracy, Comparison, compare, compute_accuracy, simulate
 
@@ -27,6 +28,20 @@ def test_errors_are_distances_from_the_simulated_median_without_a_tolerance():
 def test_a_missing_real_value_counts_as_the_worst_miss():
     accuracy = compute_accuracy([replace(TEN_SECONDS, real=(10, None, None))])
     assert (accuracy.count, accuracy.inside, accuracy.median_error) == (3, 1, inf)
+
+
+def test_the_page_separates_the_timers_from_the_machine_and_counts_the_margin():
+    crash = replace(TEN_SECONDS, scenario="worker-crash", real=(9, 15.2, 15.3))
+    requests = replace(crash, unit="requests")
+    page = format_page([TEN_SECONDS, crash, requests], read_measurements(PUBLISHED), "A test")
+    assert "crashes and partitions | 1 of 3 | 2 | 5.2 s |" in page
+    assert "drains and scaling | 1 of 3 | 2 | 2.5 s |" in page
+    assert "4 of the 6 real times stayed within this margin" in page
+    assert page.count("| overloaded |") == 6
+
+
+def test_every_scenario_belongs_to_one_group():
+    assert sorted(name for group in GROUPS.values() for name in group) == sorted(SCENARIOS)
 
 
 def test_only_the_complete_series_of_unchanged_scenarios_is_scored():
@@ -62,6 +77,11 @@ def test_a_scenario_is_scored_without_docker_and_counts_stay_out_of_the_times():
 def test_the_quoted_figures_are_those_of_the_page(quoting):
     page = PUBLISHED.with_suffix(".md").read_text()
     seconds, percent = re.search(r"median error is (\S+) s, or (\d+)%", page).groups()
-    inside = re.search(r"real times \((\d+)%\)", page)[1]
+    timers, machine = re.findall(r"^\| [^|]*: [^|]*\| (\d+ of \d+) \|", page, re.MULTILINE)
+    share, above, within, count = re.search(
+        r"add (\d+)% and (\S+) s.\*\* (\d+) of the (\d+)", page
+    ).groups()
     text = " ".join((ROOT / quoting).read_text(encoding="utf-8").split())
-    assert re.search(rf"{seconds} s \({percent} %\)[^.]* {inside} %", text)
+    assert f"{seconds} s ({percent} %)" in text
+    assert re.search(rf"{timers} times that Swarm's timers[^.]* {machine} that the machine", text)
+    assert re.search(rf"{share} % and {above} s[^.]* {within} of {count}", text)

@@ -2,21 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from itertools import cycle
 from math import nan
 from pathlib import Path
 
 from matplotlib.figure import Figure
 
+from simswarm.live.load import OVERLOAD
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.words import join_names, plural
 from tools.validation.measurements import Measurement
 from tools.validation.plan import FAULT_TIMES, SCENARIOS, SEEDS, get_scenario_file
-from tools.validation.scoring import Comparison, compute_accuracy
+from tools.validation.scoring import MARGIN, Comparison, compute_accuracy
 
 TEMPLATE = Path(__file__).with_name("page.txt")
 MARKERS = "osD^vP<X>"
 TICKS = (1, 2, 5, 10, 20, 50, 100)
+GROUPS = {
+    "Swarm's timers: crashes and partitions": ("leader-crash", "worker-crash", "short-partition"),
+    "the machine's speed: updates, drains and scaling": (
+        "rolling-update",
+        "rollback",
+        "drain",
+        "scale-up",
+    ),
+}
+"""The scenarios, by what sets their times."""
 
 
 def format_page(comparisons: Sequence[Comparison], runs: Sequence[Measurement], origin: str) -> str:
@@ -24,11 +37,20 @@ def format_page(comparisons: Sequence[Comparison], runs: Sequence[Measurement], 
     times = [quantity for quantity in comparisons if quantity.unit == "s"]
     counts = [quantity for quantity in comparisons if quantity.unit == "requests"]
     accuracy = compute_accuracy(times)
+    groups = {
+        name: [time for time in times if time.scenario in scenarios]
+        for name, scenarios in GROUPS.items()
+    }
+    late = [time.scenario for time in times for value in time.real if time.exceeds_margin(value)]
     return TEMPLATE.read_text().format(
         origin=origin,
         times=accuracy,
-        share=accuracy.inside / accuracy.count,
-        longer=sum((value or 0) > time.median for time in times for value in time.real),
+        group_rows="\n".join(_format_group(name, group) for name, group in groups.items() if group),
+        margin=MARGIN,
+        within_margin=accuracy.count - len(late),
+        beyond_margin=_format_run_counts(late),
+        overload=OVERLOAD,
+        overloaded=_format_run_counts(run.scenario for run in runs if run.load >= OVERLOAD),
         requests=compute_accuracy(counts),
         time_rows="\n".join(map(_format_comparison, times)),
         request_rows="\n".join(map(_format_comparison, counts)),
@@ -40,6 +62,21 @@ def format_page(comparisons: Sequence[Comparison], runs: Sequence[Measurement], 
         fault_times=", ".join(FAULT_TIMES),
         engines=" and ".join(sorted({run.engine_version for run in runs} - {""})),
         cpus=runs[0].cpus,
+    )
+
+
+def _format_group(name: str, times: Sequence[Comparison]) -> str:
+    accuracy = compute_accuracy(times)
+    longer = sum((value or 0) > time.median for time in times for value in time.real)
+    inside = f"{accuracy.inside} of {accuracy.count}"
+    return _format_row(name, inside, str(longer), f"{accuracy.median_error:.1f} s")
+
+
+def _format_run_counts(scenarios: Iterable[str]) -> str:
+    """Return a phrase such as "2 runs of `drain` and 1 run of `rollback`"."""
+    counts = Counter(scenarios).most_common()
+    return join_names(
+        [f"{plural(count, 'run')} of `{name}`" for name, count in counts] or ["no run"]
     )
 
 
@@ -65,7 +102,8 @@ def _format_scenario(name: str) -> str:
 
 
 def _format_run(run: Measurement) -> str:
-    problems = "; ".join(run.problems) or "none"
+    overload = ["overloaded"] if run.load >= OVERLOAD else []
+    problems = "; ".join([*overload, *run.problems]) or "none"
     return _format_row(run.started, run.scenario, run.fault_time, f"{run.load:.1f}", problems)
 
 

@@ -9,6 +9,7 @@ from statistics import median
 
 import numpy as np
 
+from simswarm.live.compare.tolerances import WORK
 from simswarm.live.validate.prediction import Unit, build_measure
 from simswarm.live.validate.runs import Sample, simulate_in_process
 from simswarm.scenario.loading.load import load_scenario
@@ -16,6 +17,9 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model.expect import derive_expectation_names
 from tools.validation.measurements import Measurement
 from tools.validation.plan import FAULT_TIME_KEY, FAULT_TIMES, get_scenario_file
+
+MARGIN = WORK
+"""The margin above the simulated 90th percentile that the page recommends for deadlines."""
 
 
 @dataclass(frozen=True)
@@ -34,6 +38,10 @@ class Comparison:
     def contains(self, value: float | None) -> bool:
         """Return True if a real value is between the simulated 10th and 90th percentiles."""
         return value is not None and self.p10 <= value <= self.p90
+
+    def exceeds_margin(self, value: float | None) -> bool:
+        """Return True if a real time is missing, or later than the 90th percentile and `MARGIN`."""
+        return value is None or not MARGIN.allows(value, 0, self.p90)
 
     def compute_error(self, value: float | None) -> float:
         """Return a real value's distance from the simulated median; infinite if it is missing."""
