@@ -268,20 +268,25 @@ def env(
 ) -> None:
     """Print shell commands that point docker at a live swarm.
 
+    Until `live down`, the published TCP ports of services are also open on 127.0.0.1.
+
     Example:
         eval "$(simswarm live env)".
     """
     try:
         with needed_by("simswarm live env"):  # here, and not later in the server's log
             import_module("simswarm.live.api.server")
-        from simswarm.live.api.sockets import serve_api
+        from simswarm.live.api.sockets import fetch_open_ports, serve_api
 
         folder = _get_state_directory(name, dir)
-        host = f"unix://{serve_api(folder, node, allow_privileges=allow_privileges)}"
+        path = serve_api(folder, node, allow_privileges=allow_privileges)
+        for port in fetch_open_ports(path):
+            print_status(str(port))
     except BaseException:
         if state.format == "text":
             put("false")  # Otherwise `eval … && docker …` would use the user's own engine.
         raise
+    host = f"unix://{path}"
     if state.format != "text":
         print_json({"host": host})
         return

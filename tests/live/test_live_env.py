@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import os
+import re
+import socket
 import subprocess
 import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.live.supervisor.processes import find_api_processes
-from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
 STACK = """
 version: "3.8"
@@ -24,7 +32,6 @@ services:
 secrets: {word: {file: ./word}}
 """
 SESSION = """
-eval "$("$PYTHON" -m simswarm live env)"
 docker node ls --format '{{.Hostname}} {{.Status}}' | sort
 docker stack deploy --resolve-image never -c stack.yml shop >/dev/null
 docker service update --quiet --update-monitor 1s --image nobody/has-this:2 shop_web
@@ -37,25 +44,38 @@ docker service ls --quiet
 """
 
 
-@pytest.mark.live
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
-def test_the_docker_client_deploys_a_stack(
-    machine: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    (tmp_path / "stack.yml").write_text(STACK)
-    (tmp_path / "word").write_text("swordfish\n")
-    size = ["--managers", "1", "--workers", "1", "--tick", "200ms"]
-    assert simswarm(["live", "up", "--swarm", kind, *size]) == 0
-    label = StateFolder("default").load().label
-    try:
+class Swarm(NamedTuple):
+    kind: str
+    folder: Path
+
+    def run_script(self, script: str) -> subprocess.CompletedProcess[str]:
+        """Run a shell script whose `docker` points at the swarm. It must succeed."""
+        command = ["sh", "-ec", f'eval "$("$PYTHON" -m simswarm live env)"\n{script}']
         variables = os.environ | {"PYTHON": sys.executable}
-        session = subprocess.run(
-            ["sh", "-ec", SESSION], env=variables, capture_output=True, text=True, timeout=300
+        done = subprocess.run(
+            command, cwd=self.folder, env=variables, capture_output=True, text=True, timeout=300
         )
-    finally:
-        assert simswarm(["live", "down"]) == 0
+        assert done.returncode == 0, done.stderr
+        return done
+
+
+@pytest.fixture(scope="module", params=["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
+def swarm(request: Any, machine: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Swarm]:
+    swarm = Swarm(request.param, tmp_path_factory.mktemp("swarm"))
+    root = swarm.folder / DEFAULT_ROOT
+    size = ["--managers", "1", "--workers", "1", "--tick", "200ms"]
+    assert simswarm(["live", "up", "--swarm", swarm.kind, *size, "--dir", str(root)]) == 0
+    label = StateFolder("default", root).load().label
+    yield swarm
+    assert simswarm(["live", "down", "--dir", str(root)]) == 0
+    assert find_api_processes(label) == {}
+
+
+@pytest.mark.live
+def test_the_docker_client_deploys_a_stack(swarm: Swarm) -> None:
+    (swarm.folder / "stack.yml").write_text(STACK)
+    (swarm.folder / "word").write_text("swordfish\n")
+    session = swarm.run_script(SESSION)
     assert session.stdout.splitlines() == [
         "m1 Ready",
         "w1 Ready",
@@ -64,8 +84,61 @@ def test_the_docker_client_deploys_a_stack(
         "swordfish",
         "privileged access",
     ], session.stderr
-    assert session.returncode == 0, session.stderr
-    assert find_api_processes(label) == {}
+
+
+def fetch(port: int, size: int = 100) -> bytes:
+    with closing(HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+        connection.request("GET", f"/?size={size}")
+        return connection.getresponse().read()
+
+
+def is_open(port: int, address: str = "127.0.0.1") -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
+def responds(port: int) -> bool:
+    with suppress(ConnectionError):
+        return bool(fetch(port))
+    return False
+
+
+def wait_until(condition: Callable[[], bool]) -> None:
+    limit = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < limit
+        time.sleep(0.1)
+
+
+@pytest.mark.live
+def test_published_ports_are_open_on_loopback_for_as_long_as_their_service(swarm: Swarm) -> None:
+    # Docker's routing mesh needs IPVS, which not every kernel has.
+    mode = "ingress" if swarm.kind == "simswarm" else "host"
+    with socket.create_server(("127.0.0.1", 0)) as other_program:
+        taken = other_program.getsockname()[1]
+        with socket.create_server(("127.0.0.1", 0)) as unused:
+            free = unused.getsockname()[1]
+        created = swarm.run_script(
+            "docker service create --detach --name site --constraint node.role==worker "
+            f"-p published={free},target=80,mode={mode} -p published={taken},target=81,mode=host "
+            "nobody/has-this:1"
+        )
+    (moved,) = map(
+        int, re.findall(r"simswarm: port \d+ of site is open at .*:(\d+)", created.stderr)
+    )
+    listed = swarm.run_script("").stderr
+    assert f"port {free} of site is open at 127.0.0.1:{free}\n" in listed
+    assert f"port {taken} of site is open at 127.0.0.1:{moved}, because" in listed
+    greeting = b"Hello from site.1 on w1 (nobody/has-this:1)\n"
+    for port in (free, moved):
+        wait_until(partial(responds, port))
+        assert fetch(port).startswith(greeting)
+    assert fetch(free, 50_000_000) == greeting.ljust(50_000_000, b".")
+    with ThreadPoolExecutor(50) as clients:
+        assert set(clients.map(fetch, [free] * 50)) == {greeting.ljust(100, b".")}
+    assert not is_open(free, "127.0.0.2")
+    swarm.run_script("docker service rm site")
+    wait_until(lambda: not is_open(free) and not is_open(moved))
 
 
 def test_a_swarm_without_hosts_has_no_engine_api(tmp_path: Path, capsys: Any) -> None:

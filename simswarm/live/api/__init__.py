@@ -4,5 +4,5 @@
                                  └── everything else ──> the dockerd of the node's host
 
 In Docker's own swarm, dockerd handles all requests. A separate process serves the sockets until the
-swarm is taken down.
+swarm is taken down. It also opens the services' published ports on this machine (`ports.py`).
 """

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.live.hosts.engine_api import EngineAPI
+from simswarm.live.hosts.engine_api import EngineAPI, parse_response_body
 from simswarm.live.hosts.host import Host
 from simswarm.swarm.base.json_types import JsonObject
 
@@ -36,7 +36,7 @@ class ForwardedResponse(Response):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         responses, requests = await asyncio.open_connection(sock=self._host.open_channel("engine"))
         with closing(requests), suppress(ConnectionError):
-            async for part in self._stream_request():
+            async for part in _stream_request(self._http, self._content, b"1.1"):
                 requests.write(part)
                 await requests.drain()
             from_client, to_client = scope["state"]["hijack"]()
@@ -48,28 +48,46 @@ class ForwardedResponse(Response):
                 finally:
                     sending.cancel()
 
-    async def _stream_request(self) -> AsyncIterator[bytes]:
-        http = self._http
-        target = http.scope["raw_path"] + b"?" + http.scope["query_string"]
-        headers = [pair for pair in http.scope["headers"] if pair[0] not in _OWN_HEADERS]
-        headers.append((b"connection", b"Upgrade" if "upgrade" in http.headers else b"close"))
-        is_chunked = self._content is None and "transfer-encoding" in http.headers
-        if is_chunked:
-            headers.append((b"transfer-encoding", b"chunked"))
-        elif self._content is not None:
-            headers.append((b"content-length", b"%d" % len(self._content)))
-        else:
-            headers.append((b"content-length", http.headers.get("content-length", "0").encode()))
-        yield b"%b %b HTTP/1.1\r\n" % (http.method.encode(), target)
-        yield b"".join(b"%b: %b\r\n" % pair for pair in headers) + b"\r\n"
-        if self._content is not None:
-            yield self._content
-            return
-        async for part in http.stream():
-            if part:
-                yield b"%x\r\n%b\r\n" % (len(part), part) if is_chunked else part
-        if is_chunked:
-            yield b"0\r\n\r\n"
+
+async def forward_and_decode(host: Host, http: Request, content: bytes) -> JsonObject:
+    """Forward a request with the body `content` to a host's dockerd, and return the JSON response.
+
+    Raises:
+        ApiError: dockerd doesn't run, or refuses the request.
+    """
+    responses, requests = await asyncio.open_connection(sock=host.open_channel("engine"))
+    with closing(requests):
+        async for part in _stream_request(http, content, b"1.0"):  # The response has no chunks.
+            requests.write(part)
+        try:
+            return dict(msgspec.json.decode(parse_response_body(await responses.read())))
+        except ConnectionError:
+            raise ApiError(503, _format_host_down(host)) from None
+
+
+async def _stream_request(
+    http: Request, content: bytes | None, version: bytes
+) -> AsyncIterator[bytes]:
+    target = http.scope["raw_path"] + b"?" + http.scope["query_string"]
+    headers = [pair for pair in http.scope["headers"] if pair[0] not in _OWN_HEADERS]
+    headers.append((b"connection", b"Upgrade" if "upgrade" in http.headers else b"close"))
+    is_chunked = content is None and "transfer-encoding" in http.headers
+    if is_chunked:
+        headers.append((b"transfer-encoding", b"chunked"))
+    elif content is not None:
+        headers.append((b"content-length", b"%d" % len(content)))
+    else:
+        headers.append((b"content-length", http.headers.get("content-length", "0").encode()))
+    yield b"%b %b HTTP/%b\r\n" % (http.method.encode(), target, version)
+    yield b"".join(b"%b: %b\r\n" % pair for pair in headers) + b"\r\n"
+    if content is not None:
+        yield content
+        return
+    async for part in http.stream():
+        if part:
+            yield b"%x\r\n%b\r\n" % (len(part), part) if is_chunked else part
+    if is_chunked:
+        yield b"0\r\n\r\n"
 
 
 async def _copy_stream(

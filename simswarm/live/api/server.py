@@ -15,10 +15,14 @@ import contextlib
 import re
 import socket
 import sys
+from functools import partial
+from http import HTTPStatus
 from pathlib import Path
+from typing import Any
 
 import msgspec
 from starlette.requests import Request
+from starlette.responses import Response
 from starlette.routing import compile_path
 from starlette.types import Receive, Scope, Send
 
@@ -27,20 +31,27 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.service_specs import convert_service_spec
 from simswarm.docker.api.versions import adapt_response_to_version, negotiate_api_version
 from simswarm.files.userfiles import remove_file
-from simswarm.live.api.forwarding import ForwardedResponse, fetch_engine_info
+from simswarm.live.api.forwarding import ForwardedResponse, fetch_engine_info, forward_and_decode
 from simswarm.live.api.node_request import ROUTES, NodeRequest, swarm_info
-from simswarm.live.api.sockets import get_api_socket_path
+from simswarm.live.api.ports import PortForwarder
+from simswarm.live.api.sockets import PORTS_PATH, connect_to_api, get_api_socket_path
 from simswarm.live.containers import prepare_services
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.hosts.fleet import Fleet
+from simswarm.live.hosts.host import Host
 from simswarm.live.hosts.task_images import TaskImages
 from simswarm.live.supervisor.state import StateFolder, SwarmRecord
 from simswarm.serve.app import Headers, read_body, respond, split_api_version
 from simswarm.serve.daemons import ApiState
 from simswarm.serve.endpoints.networks import parse_network_spec
 from simswarm.serve.listener import Listener, build_http_config
+from simswarm.serve.request import json_response
 from simswarm.swarm.agent.container import build_container_mounts
 from simswarm.swarm.base.errors import SimswarmError, Unavailable
+from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.control import AllowPrivileges, encode_line
 from simswarm.worlds.live.guest.lan import MTU
@@ -64,6 +75,7 @@ class LiveApi:
             name: asyncio.Semaphore(MAX_SUPERVISORS // 2) for name in self._fleet.hosts
         }
         self._preparing = asyncio.Lock()
+        self._ports = PortForwarder(list(fleet.hosts.values()), self._fetch_list)
         self._routes = [
             (route.split()[0], compile_path(route.split()[1])[0], handler)
             for route, handler in ROUTES.items()
@@ -76,6 +88,7 @@ class LiveApi:
             remove_file(Path(path))
         for listening in [socket.create_server(at, family=socket.AF_UNIX) for at in self._nodes]:
             await Listener.start(listening, config)
+        spawn(self._ports.follow_services())
         hosts = self._fleet.hosts.values()
         while Path("swarm.json").exists() and not any(host.lost for host in hosts):
             for host in hosts:
@@ -97,24 +110,54 @@ class LiveApi:
         name = self._nodes[http.scope["server"][0]]
         host = self._fleet.hosts[name]
         route = f"{http.method} {split_api_version(http)[1]}"
-        content = None
+        if route == f"GET {PORTS_PATH}":
+            return await self._ports.list_open_ports()
         if _WRITES_SERVICE.fullmatch(route):
-            content = await read_body(http)
-            await self._prepare_service(content)
+            return await self._write_service(http, host, is_new=route.endswith("/services/create"))
         if self._record.kind == "docker":
-            if route == "POST /networks/create":
-                content = _cap_overlay_mtu(await read_body(http))
+            is_new_network = route == "POST /networks/create"
+            content = _cap_overlay_mtu(await read_body(http)) if is_new_network else None
             return ForwardedResponse(host, http, content)
         if route == "GET /info":
             request = self._build_node_request(http, name, b"", "")
             return await fetch_engine_info(host) | {"Swarm": await swarm_info(request)}
+        return await self._call_node(http, host, None)
+
+    async def _call_node(self, http: Request, host: Host, content: bytes | None) -> object:
+        """Let simswarm's node handle a request, or else dockerd; `content` is its body, if read."""
         for method, pattern, handler in self._routes:
             if method == http.method and (found := pattern.match(split_api_version(http)[1])):
                 content = await read_body(http) if content is None else content
                 ref = found.groupdict().get("ref", "")
-                request = self._build_node_request(http, name, content, ref)
+                request = self._build_node_request(http, host.name, content, ref)
                 return adapt_response_to_version(await handler(request), request.path, request.api)
         return ForwardedResponse(host, http)
+
+    async def _write_service(self, http: Request, host: Host, *, is_new: bool) -> Response:
+        """Create or update a service, open its ports, and warn of those with another number."""
+        content = await read_body(http)
+        body = parse_json(content.decode(errors="replace"))
+        spec = convert_service_spec(decode(body, "swarm.ServiceSpec"))
+        await self._prepare_service(spec)
+        result: Any
+        if self._record.kind == "docker":
+            result = await forward_and_decode(host, http, content)
+        elif isinstance(result := await self._call_node(http, host, content), Response):
+            result = msgspec.json.decode(result.body)
+        if published := {port.published for port in (spec.endpoint.ports if spec.endpoint else ())}:
+            await self._ports.refresh()
+            for port in await self._ports.list_open_ports():
+                if port.published in published and port.local != port.published:
+                    result["Warnings"] = [*(result.get("Warnings") or ()), f"simswarm: {port}"]
+        return json_response(result, HTTPStatus.CREATED if is_new else HTTPStatus.OK)
+
+    async def _fetch_list(self, host: Host, path: str) -> list[JsonObject]:
+        """Request a list of the swarm's objects from a node, as a client of its Engine API."""
+        if self._record.kind == "docker":
+            api = EngineAPI(partial(host.open_channel, "engine"))
+        else:
+            api = EngineAPI(partial(connect_to_api, get_api_socket_path(host.name)))
+        return list(await api.get(path))
 
     def _build_node_request(
         self, http: Request, name: str, content: bytes, ref: str
@@ -126,9 +169,7 @@ class LiveApi:
             http, self._state, name, path, api, content, ref, self._fleet, call_slots
         )
 
-    async def _prepare_service(self, content: bytes) -> None:
-        body = parse_json(content.decode(errors="replace"))
-        spec = convert_service_spec(decode(body, "swarm.ServiceSpec"))
+    async def _prepare_service(self, spec: ServiceSpec) -> None:
         container = spec.task.container
         if asked := privileges(container.options, build_container_mounts(container)):
             if not self._allow_privileges:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import socket
 import time
+from functools import partial
 from pathlib import Path
 
 from simswarm.files.userfiles import open_for_append
+from simswarm.live.api.ports import OpenPort
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.supervisor.local_node import SOCKET_PATH_LIMIT
 from simswarm.live.supervisor.processes import API_MODULE, find_api_processes, start_process
 from simswarm.live.supervisor.state import StateFolder
@@ -19,6 +23,8 @@ from simswarm.worlds.live.container_settings import ALLOW_FLAG
 LOG_FILE = "api.log"
 START_SECONDS = 120.0
 POLL_SECONDS = 0.05
+PORTS_PATH = "/simswarm/ports"
+"""The server's own endpoint, which lists the ports that it has opened."""
 _NO_FLAG = "--no-privileges"
 
 
@@ -58,6 +64,24 @@ def serve_api(folder: StateFolder, node: str, *, allow_privileges: bool) -> Path
             raise Unavailable(f"the Engine API did not start: see {folder.path / LOG_FILE}")
         time.sleep(POLL_SECONDS)
     return path
+
+
+def fetch_open_ports(path: Path) -> list[OpenPort]:
+    """Return the ports that the server with the socket `path` has opened on this machine."""
+    api = EngineAPI(partial(connect_to_api, path))
+    return [OpenPort(*fields) for fields in asyncio.run(api.get(PORTS_PATH))]
+
+
+def connect_to_api(path: Path) -> socket.socket:
+    """Return a connection to the socket of a node's Engine API.
+
+    Raises:
+        OSError: The server doesn't listen there.
+    """
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.setblocking(False)  # The server also calls this, and must not wait for itself.
+        connection.connect(str(path))
+        return socket.socket(fileno=connection.detach())
 
 
 def _ensure_api_server_running(folder: StateFolder, label: str, flag: str) -> int:

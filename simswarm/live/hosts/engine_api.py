@@ -51,10 +51,16 @@ class EngineAPI:
         reader, writer = await asyncio.open_unix_connection(sock=self._connect())
         with contextlib.closing(writer):
             writer.write(head.encode() + content)
-            return _parse_response_body(await reader.read())
+            return parse_response_body(await reader.read())
 
 
-def _parse_response_body(response: bytes) -> bytes:
+def parse_response_body(response: bytes) -> bytes:
+    """Return the body of an engine's response to an HTTP/1.0 request.
+
+    Raises:
+        ApiError: The response is an error.
+        ConnectionResetError: It is incomplete.
+    """
     head, gap, body = response.partition(b"\r\n\r\n")
     # dockerd ends all JSON with a newline.
     is_json = b"application/json" in head.lower()

@@ -94,8 +94,12 @@ class Host:
     def open_channel(self, target: commands.Target) -> socket.socket:
         """Return a socket tunneled to an endpoint in the host; it closes if nothing listens."""
         ours, theirs = socket.socketpair()
-        self._loop.call_soon_threadsafe(self._open_channel, target, ours)
+        self.attach_channel(target, ours)
         return theirs
+
+    def attach_channel(self, target: commands.Target, local: socket.socket) -> None:
+        """Tunnel a connected socket to an endpoint in the host; the channel then owns it."""
+        self._loop.call_soon_threadsafe(self._open_channel, target, local)
 
     def check(self, now: Instant, longest_silence: Duration) -> None:
         """Check that the stream is open, and that the host has responded recently.
@@ -175,7 +179,7 @@ class Host:
         if self.lost:
             local.close()
         else:
-            self._channels.open(target, local)
+            self._channels.open(str(target), local)
 
     def _on_message(self, message: commands.Message) -> None:
         self.last_heard = time.monotonic_ns()

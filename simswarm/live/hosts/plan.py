@@ -110,10 +110,14 @@ class HostPlan(Value, frozen=True, array_like=False):
         for machine in self.machines:
             hosts = ", ".join(map(self._describe_host, self.list_hosts_on(machine)))
             lines.append(f"  {machine.name} ({machine.url}): {hosts}")
-        ports = "no port is published"
+        ports = "the hosts publish no port"
         if len(self.machines) > 1:
             ports = "these ports bypass firewalls such as ufw, and accept only the peers' addresses"
-        return [*lines, f"  the hosts' LAN is neither encrypted nor authenticated; {ports}"]
+        return [
+            *lines,
+            f"  the hosts' LAN is neither encrypted nor authenticated; {ports}",
+            "  only `live env` opens the ports of services, on 127.0.0.1 of this machine",
+        ]
 
     def format_connectivity_error(self, source: str, target: str, *, passes_small: bool) -> str:
         """Return the error message for two hosts that can't exchange full-size packets."""

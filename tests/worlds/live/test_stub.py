@@ -60,7 +60,7 @@ class Task:
         self.records = resources.enter_context(self.agent.makefile())
         application = Application([0.0], PATIENCE, PATIENCE, [self.port])._replace(**application)
         life = Lifecycle(time.monotonic())._replace(**life)
-        self.tell(Role(f"{service}.1", service, life, application, outlook))
+        self.tell(Role(f"{service}.1", service, "w1", f"{service}:1", life, application, outlook))
         self.callee = Callee(service, self.port)
         self._resources = resources
 
@@ -139,7 +139,8 @@ def test_the_stub_responds_passes_probes_and_follows_commands(start):
     web = start(names=["web"]).listening()
     found = web.get("/?size=200000")
     assert (found.status, found.getheader("X-Simswarm-Task")) == (200, "web.1")
-    assert len(found.read()) == 200000
+    assert found.read() == b"Hello from web.1 on w1 (web:1)\n".ljust(200000, b".")
+    assert web.get("/?size=5").read() == b"Hello"
     with pytest.raises(ConnectionError):
         web.get(name="api")
     assert web.is_healthy()

@@ -23,7 +23,7 @@ from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import commands, container, lan, peers
+from simswarm.worlds.live.guest import commands, container, lan, outside, peers
 from simswarm.worlds.live.guest.boot import (
     ENGINE_SOCKET,
     count_gossip_peers,
@@ -97,6 +97,8 @@ class Agent:
             ours, theirs = socket.socketpair()
             spawn(self._serve_commands(ours) if target == "agent" else _follow_trace(ours))
             return theirs
+        if target not in ("node", "engine"):
+            return outside.connect_to_port(self._power.address, target)
         with socket.socket(socket.AF_UNIX) as connection:
             connection.setblocking(False)
             connection.connect(str(NODE_SOCKET if target == "node" else ENGINE_SOCKET))

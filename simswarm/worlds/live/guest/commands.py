@@ -23,8 +23,10 @@ MAX_LINE_BYTES = 64 * 1024 * 1024
 ANY_SERVICE = ""
 """The name of the default `Service`, used for services that are unknown to the host."""
 
-Target = Literal["agent", "engine", "node", "trace"]
-"""The target of a channel: the agent, dockerd's API, the node's control socket or its trace."""
+Target = Literal["agent", "engine", "node", "trace"] | int
+"""The target of a channel: the agent, dockerd's API, the node's control socket, its trace, or a TCP
+port on the host's own LAN address.
+"""
 Program = Literal["engine", "node"]
 """A process that the guest agent manages: dockerd (`engine`) or simswarm's node (`node`)."""
 

@@ -46,6 +46,11 @@ class Power:
         self._disk = Disk()
         self._lock = asyncio.Lock()
 
+    @property
+    def address(self) -> str:
+        """This host's IP address on the LAN."""
+        return lan.lan_address(self._lan.number)
+
     async def join_lan(self, command: JoinLAN) -> None:
         """Set this host's number and peers on the LAN."""
         async with self._lock:

@@ -236,8 +236,10 @@ class Watcher:
         )
         reader, writer = await _connect_to_stub(container.process)
         swarm_view = self._swarm_views.get(config.service, SwarmView())
-        name = f"{config.service}.{config.slot or socket.gethostname()}"
-        role = Role(name, config.service, life, service.application, swarm_view)
+        node = socket.gethostname()
+        name = f"{config.service}.{config.slot or node}"
+        tag = config.image.partition("@")[0]
+        role = Role(name, config.service, node, tag, life, service.application, swarm_view)
         container.stub = writer
         with contextlib.closing(writer), contextlib.suppress(OSError):
             writer.write(encode_line(role) + container.unsent)

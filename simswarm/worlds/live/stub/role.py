@@ -95,6 +95,8 @@ class Role(NamedTuple):
     task: str
     """The human-readable task name, such as `web.2`."""
     service: str
+    node: str
+    image: str
     life: Lifecycle
     application: Application
     swarm_view: SwarmView = SwarmView()
@@ -107,11 +109,11 @@ def encode_line(message: object) -> bytes:
 
 def decode_role(message: Sequence[Any]) -> Role:
     """Deserialize a `Role` from parsed JSON."""
-    task, service, life, fields, swarm_view = message
+    task, service, node, image, life, fields, swarm_view = message
     plain = Application(*fields)
     application = plain._replace(
         calls=[Call(*call) for call in plain.calls],
         upstreams=[Call(*call) for call in plain.upstreams],
         callees={name: Callee(*callee) for name, callee in plain.callees.items()},
     )
-    return Role(task, service, Lifecycle(*life), application, SwarmView(*swarm_view))
+    return Role(task, service, node, image, Lifecycle(*life), application, SwarmView(*swarm_view))

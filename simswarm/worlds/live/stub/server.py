@@ -127,8 +127,11 @@ class Server:
         if self._should_close_connection(request):
             headers["connection"] = "close"
         status = "502 Bad Gateway" if cause else "200 OK"
-        unsent = messages.encode_head(f"HTTP/1.1 {status}", headers)
-        remaining = 0 if request.words[0] == "HEAD" else size
+        length = 0 if request.words[0] == "HEAD" else size
+        role = self._role
+        greeting = f"Hello from {role.task} on {role.node} ({role.image})\n".encode()[:length]
+        unsent = messages.encode_head(f"HTTP/1.1 {status}", headers) + greeting
+        remaining = length - len(greeting)
         while unsent or remaining:
             count = min(remaining, CHUNK_BYTES)
             writer.write(unsent + b"." * count)
