@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
-import os
 import re
 import socket
-import subprocess
-import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
 from functools import partial
-from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.live.supervisor.processes import find_api_processes
 from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
+from tests.live.clients import Swarm, fetch, is_open, responds, wait_until
 
 STACK = """
 version: "3.8"
@@ -42,21 +37,6 @@ docker service logs shop_web >/dev/null
 docker stack rm shop >/dev/null 2>&1
 docker service ls --quiet
 """
-
-
-class Swarm(NamedTuple):
-    kind: str
-    folder: Path
-
-    def run_script(self, script: str) -> subprocess.CompletedProcess[str]:
-        """Run a shell script whose `docker` points at the swarm. It must succeed."""
-        command = ["sh", "-ec", f'eval "$("$PYTHON" -m simswarm live env)"\n{script}']
-        variables = os.environ | {"PYTHON": sys.executable}
-        done = subprocess.run(
-            command, cwd=self.folder, env=variables, capture_output=True, text=True, timeout=300
-        )
-        assert done.returncode == 0, done.stderr
-        return done
 
 
 @pytest.fixture(scope="module", params=["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
@@ -84,30 +64,6 @@ def test_the_docker_client_deploys_a_stack(swarm: Swarm) -> None:
         "swordfish",
         "privileged access",
     ], session.stderr
-
-
-def fetch(port: int, size: int = 100) -> bytes:
-    with closing(HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-        connection.request("GET", f"/?size={size}")
-        return connection.getresponse().read()
-
-
-def is_open(port: int, address: str = "127.0.0.1") -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex((address, port)) == 0
-
-
-def responds(port: int) -> bool:
-    with suppress(ConnectionError):
-        return bool(fetch(port))
-    return False
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    limit = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < limit
-        time.sleep(0.1)
 
 
 @pytest.mark.live

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import tempfile
@@ -21,6 +22,7 @@ from simswarm.cli.app import run as simswarm
 from simswarm.live.hosts.image import ensure_host_image, find_available_debian_release
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import MachineRecord
+from tests.live.clients import Swarm, fetch, is_open, responds, wait_until
 from tests.live.supervisors import Supervisor
 from tests.live.two_machines import (
     Engine,
@@ -185,6 +187,26 @@ def test_a_published_port_is_on_one_address_and_accepts_only_peers(machines: Mac
             near.shell(f'python3 -c "import socket; s = socket.socket(type=2); {send}"')
         near.shell("ip address delete 198.18.7.9/24 dev eth0")
         assert "packets 1 " in far.docker("exec", host, "nft", "list table inet test")
+
+
+@pytest.mark.soak
+def test_the_port_of_a_service_is_open_only_on_this_machine(machines: Machines) -> None:
+    before = [engine.shell("ss -Hltn") for engine in machines]
+    assert simswarm(["live", "up", "--on", "near,far", "--managers", "1", "--workers", "1"]) == 0
+    try:
+        swarm = Swarm("simswarm", Path.cwd())
+        swarm.run_script(
+            "docker service create --detach --name site --constraint node.role==worker "
+            "-p published=18080,target=80,mode=host shop/web:1"
+        )
+        port = int(re.findall(r"127.0.0.1:(\d+)", swarm.run_script("").stderr)[0])
+        wait_until(lambda: responds(port))
+        greeting = b"Hello from site.1 on w1 (shop/web:1)\n"
+        assert fetch(port, 50_000_000) == greeting.ljust(50_000_000, b".")
+        assert [engine.shell("ss -Hltn") for engine in machines] == before
+    finally:
+        assert simswarm(["live", "down"]) == 0
+    assert not is_open(port)
 
 
 @pytest.mark.soak
