@@ -504,8 +504,8 @@ def run(
         except InterruptedRun as interrupted:
             finished_run, interruption = interrupted.run, interrupted
         # Save the run within this block, whose end may wait for the reader of a pipe.
-        saved = _save_run(finished_run, out, trace)
-    _report_run(finished_run, arguments, _format_live_options(options), saved)
+        save_error = _save_run(finished_run, out, trace)
+    _report_run(finished_run, arguments, _format_live_options(options), save_error)
     if interruption is not None:
         raise interruption
     if stays_up and folder.exists:
@@ -546,8 +546,8 @@ def _exit_if_unsupported(problems: list[Problem]) -> None:
         raise typer.Exit(LIVE)
 
 
-def _save_run(finished_run: Run, out: Path | None, trace: Path | None) -> Path | str:
-    """Save a run's bundle and trace. Return the bundle's path, or the reason for a failure."""
+def _save_run(finished_run: Run, out: Path | None, trace: Path | None) -> str:
+    """Save a run's bundle and trace. Return the reason for a failure, or "" on success."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
     mark = finished_run.result["trace_digest"].removeprefix("sha256:")[:6]
@@ -559,13 +559,13 @@ def _save_run(finished_run: Run, out: Path | None, trace: Path | None) -> Path |
     except OSError as error:  # Still print the verdict if the files can't be saved.
         finished_run.result["bundle"] = None
         return f"{error.filename or path} can't be written: {error.strerror or error}"
-    return path
+    return ""
 
 
 def _report_run(
-    finished_run: Run, arguments: list[str], options: list[str], saved: Path | str
+    finished_run: Run, arguments: list[str], options: list[str], save_error: str
 ) -> None:
-    """Print what follows a run's story. `saved` is the result of `_save_run`."""
+    """Print what follows a run's story."""
     from simswarm.cli import show
     from simswarm.live.containers import describe_real_images
 
@@ -584,8 +584,8 @@ def _report_run(
     print_detail(
         "", f"  again     {again}", f"  simulated {show.format_run_command(*arguments)}", wrap=False
     )
-    if isinstance(saved, str):
-        print_status(f"  note  {saved}", style="bold red")
+    if (saved := finished_run.result["bundle"]) is None:
+        print_status(f"  note  {save_error}", style="bold red")
     else:
         print_detail(f"  trace     simswarm trace {quote(saved)}", wrap=False)
         is_spread = finished_run.scenario.cluster.strategy.is_spread  # `validate` needs it.
