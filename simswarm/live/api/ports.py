@@ -11,7 +11,6 @@ import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
@@ -52,11 +51,9 @@ class OpenPort(NamedTuple):
         return f"{text}, because {self.published} is in use here, or needs root"
 
 
-@dataclass(slots=True, eq=False)
-class _Listener:
-    port: PublishedPort
+class _Listener(NamedTuple):
     socket: socket.socket
-    accepting: asyncio.Task[None] | None = None
+    accepting: asyncio.Task[None]
 
 
 def list_published_ports(service: JsonObject) -> Iterator[PublishedPort]:
@@ -81,6 +78,7 @@ class PortForwarder:
         self._manager = hosts[0]
         """The host that has last listed the services."""
         self._ready_addresses: set[str] = set()
+        self._ports: Mapping[int, PublishedPort] = {}
         self._listeners: dict[int, _Listener] = {}
         self._refreshing = asyncio.Lock()
         self._has_polled = asyncio.Event()
@@ -99,7 +97,7 @@ class PortForwarder:
         """Return the open ports, once the swarm has been asked for its services."""
         await self._has_polled.wait()
         return [
-            OpenPort(listener.port.service, number, listener.socket.getsockname()[1])
+            OpenPort(self._ports[number].service, number, listener.socket.getsockname()[1])
             for number, listener in sorted(self._listeners.items())
         ]
 
@@ -124,27 +122,24 @@ class PortForwarder:
 
     async def _listen_on(self, ports: Mapping[int, PublishedPort]) -> None:
         for number in self._listeners.keys() - ports.keys():
-            listener = self._listeners.pop(number)
-            if listener.accepting is not None:
-                listener.accepting.cancel()
-                await asyncio.wait([listener.accepting])
-            listener.socket.close()
-        for number, port in ports.items():
-            if number in self._listeners:
-                self._listeners[number].port = port
-            else:
-                listener = _Listener(port, _create_listening_socket(number))
-                listener.accepting = spawn(self._accept_connections(listener))
-                self._listeners[number] = listener
+            listening, accepting = self._listeners.pop(number)
+            accepting.cancel()
+            await asyncio.wait([accepting])
+            listening.close()
+        self._ports = ports
+        for number in sorted(ports.keys() - self._listeners.keys()):
+            listening = _create_listening_socket(number)
+            accepting = spawn(self._accept_connections(listening, number))
+            self._listeners[number] = _Listener(listening, accepting)
 
-    async def _accept_connections(self, listener: _Listener) -> None:
+    async def _accept_connections(self, listening: socket.socket, number: int) -> None:
         while True:
             try:
-                client, _ = await asyncio.get_running_loop().sock_accept(listener.socket)
+                client, _ = await asyncio.get_running_loop().sock_accept(listening)
             except OSError:  # No file descriptor is left, until other connections end.
                 await asyncio.sleep(POLL_SECONDS)
             else:
-                spawn(self._pass_to_host(client, listener.port))
+                spawn(self._pass_to_host(client, self._ports[number]))
 
     async def _pass_to_host(self, client: socket.socket, port: PublishedPort) -> None:
         """Connect a client to the first host that serves a port, preferring the ready nodes."""
