@@ -1,4 +1,4 @@
-"""Which published ports are opened on this machine, and at which host a connection enters."""
+"""Published TCP ports are opened on this machine, and a connection enters at a host that is up."""
 
 from __future__ import annotations
 
