@@ -271,7 +271,7 @@ def env(
     Until `live down`, the published TCP ports of services are also open on 127.0.0.1.
 
     Example:
-        eval "$(simswarm live env)".
+        eval "$(simswarm live env)"
     """
     try:
         with needed_by("simswarm live env"):  # here, and not later in the server's log
