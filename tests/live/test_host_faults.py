@@ -256,7 +256,7 @@ def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
         assert simswarm(["live", "watch", "--for", "600ms"]) == 0
         story = capsys.readouterr().out
         assert "0.0s  swarm is up, leader m1" in story.splitlines()[0]
-        assert story.count("killed by SIGKILL") == 1
+        assert story.count("w1 stops: ") == 1
     finally:
         assert simswarm(["live", "down"]) == 0
     assert find_watchdog_processes(label) == []

@@ -157,7 +157,8 @@ def test_hosts_are_distributed_and_published_only_across_machines() -> None:
         "  a (ssh://a): m1 at 10.0.0.1:14801/udp, w2 at 10.0.0.1:14803/udp",
         "  b (ssh://b): w1 at 10.0.0.2:14802/udp",
     ]
-    assert "neither encrypted nor authenticated" in plan.describe()[-1]
+    assert "neither encrypted nor authenticated" in plan.describe()[-2]
+    assert "on 127.0.0.1 of this machine" in plan.describe()[-1]
     assert "open the UDP ports 14801-14803" in plan.format_connectivity_error(
         "m1", "w1", passes_small=False
     )
