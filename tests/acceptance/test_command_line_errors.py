@@ -17,11 +17,11 @@ from simswarm.runner.results.bundle import Bundle
 SCENARIO = """\
 simswarm: 1
 name: tiny
-seed: 1
 cluster: {managers: 1, workers: 1}
 until: 6s
 stack: {services: {web: {image: "n:1", deploy: {replicas: 2}}}}
 expect: [{name: up, converged: {within: 5s, stable: 1s}}]
+seed: 1
 """
 
 

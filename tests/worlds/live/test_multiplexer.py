@@ -8,8 +8,8 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from simswarm.worlds.live.guest import outside
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, WINDOW_BYTES, Multiplexer
+from simswarm.worlds.live.guest.sockets import connect_to_port
 
 LIMIT = 8 * WINDOW_BYTES
 """More than a window and the buffers of both sockets can hold."""
@@ -107,4 +107,4 @@ def test_a_large_request_to_an_absent_target_is_followed_by_the_end_of_the_strea
 @pytest.mark.parametrize("target", ["10.0.0.1:80", "65536", "-1", ""])
 def test_the_agent_connects_only_to_a_port_of_its_own_address(target):
     with pytest.raises(ConnectionRefusedError, match="is not a port number"):
-        outside.connect_to_port("198.19.0.1", target)
+        connect_to_port("198.19.0.1", target)

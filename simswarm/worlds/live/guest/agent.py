@@ -23,7 +23,7 @@ from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import commands, container, lan, outside, peers
+from simswarm.worlds.live.guest import commands, container, lan, peers
 from simswarm.worlds.live.guest.boot import (
     ENGINE_SOCKET,
     count_gossip_peers,
@@ -37,7 +37,7 @@ from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.probes import Probes
 from simswarm.worlds.live.guest.requests import Requests
-from simswarm.worlds.live.guest.sockets import has_ipvs
+from simswarm.worlds.live.guest.sockets import connect_to_port, has_ipvs
 from simswarm.worlds.live.guest.watcher import Watcher
 
 ORPHAN_SECONDS = 600.0
@@ -98,7 +98,7 @@ class Agent:
             spawn(self._serve_commands(ours) if target == "agent" else _follow_trace(ours))
             return theirs
         if target not in ("node", "engine"):
-            return outside.connect_to_port(self._power.address, target)
+            return connect_to_port(self._power.address, target)
         with socket.socket(socket.AF_UNIX) as connection:
             connection.setblocking(False)
             connection.connect(str(NODE_SOCKET if target == "node" else ENGINE_SOCKET))

@@ -10,10 +10,8 @@ host is back. The veth pair is not part of the LAN, so link faults between nodes
 from __future__ import annotations
 
 import os
-import socket
 from pathlib import Path
 
-from simswarm.worlds.live.guest.sockets import Namespace
 from simswarm.worlds.live.guest.subprocesses import ip
 
 NAMESPACE = "outside"
@@ -23,7 +21,6 @@ CLIENT_ADDRESS = "198.18.0.1"
 DEVICE = "outside0"
 _CLIENT_DEVICE = "client0"
 _MAC_ADDRESS = "02:53:00:01:00:00"
-_MAX_PORT = 65535
 
 
 async def connect(boot: str, address: str) -> None:
@@ -32,23 +29,6 @@ async def connect(boot: str, address: str) -> None:
         await _create_client_namespace(address)
     await ip(f"link set {DEVICE} netns {boot}")
     await ip(f"link set {DEVICE} up", f"route add {CLIENT_ADDRESS} dev {DEVICE}", namespace=boot)
-
-
-def connect_to_port(address: str, port: str) -> socket.socket:
-    """Begin a TCP connection from the external client to the host, whose IP is `address`.
-
-    Returns:
-        A non-blocking socket. If the connection is refused, its first read or write fails.
-
-    Raises:
-        OSError: `port` is not a port number, or the host has never been switched on.
-    """
-    if not (port.isdecimal() and int(port) <= _MAX_PORT):
-        raise ConnectionRefusedError(f"{port!r} is not a port number")
-    client = Namespace(NAMESPACE_FILE).open_socket(socket.SOCK_STREAM)
-    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    client.connect_ex((address, int(port)))
-    return client
 
 
 async def _create_client_namespace(address: str) -> None:

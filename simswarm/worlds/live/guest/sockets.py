@@ -12,9 +12,12 @@ from pathlib import Path
 
 from dnslib import QTYPE, DNSError, DNSRecord
 
+from simswarm.worlds.live.guest import outside
+
 DNS_PORT = 53
 DNS_SECONDS = 5.0
 """The timeout after which a DNS query is retransmitted. Source: resolv.conf(5)."""
+_MAX_PORT = 65535
 _CLONE_NEWNET = 0x40000000
 _OWN_NAMESPACE = Path("/proc/thread-self/ns/net")
 
@@ -51,6 +54,23 @@ class Namespace:
     def _enter_namespace(self, descriptor: int) -> None:
         if self._libc.setns(descriptor, _CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def connect_to_port(address: str, port: str) -> socket.socket:
+    """Begin a TCP connection from the external client to the host, whose IP is `address`.
+
+    Returns:
+        A non-blocking socket. If the connection is refused, its first read or write fails.
+
+    Raises:
+        OSError: `port` is not a port number, or the host has never been switched on.
+    """
+    if not (port.isdecimal() and int(port) <= _MAX_PORT):
+        raise ConnectionRefusedError(f"{port!r} is not a port number")
+    client = Namespace(outside.NAMESPACE_FILE).open_socket(socket.SOCK_STREAM)
+    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    client.connect_ex((address, int(port)))
+    return client
 
 
 def parse_name_server(resolv_conf: str) -> str:
