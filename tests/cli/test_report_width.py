@@ -22,6 +22,12 @@ def test_continuation_lines_are_indented_past_the_label():
     ]
 
 
+def test_a_line_keeps_the_padding_of_its_name_and_wraps_within_its_last_column():
+    line = "  PASS  short     one two three four five six seven"
+    assert wrap_line(line, 40) == [line[:36], "                  five six seven"]
+    assert wrap_line(line, 30)[0] == "  PASS  short  one two three", "too narrow for columns"
+
+
 def test_the_width_is_that_of_the_terminal_and_unlimited_in_a_pipe(monkeypatch):
     state.reset()
     controller, device = os.openpty()

@@ -163,8 +163,7 @@ def plot_stale_entries(
         rows += [{"status": plotted_status, "seconds": t, "entries": count} for t, count in steps]
     axes.locator_params(axis="y", integer=True)
     axes.set_ylabel("entries, summed over all nodes")
-    if canvas.is_own_figure:
-        axes.legend(frameon=False, fontsize=9)
+    canvas.add_side_legend(axes)
     mark_events(canvas, records, end)
     return canvas.finish(("status", "seconds", "entries"), rows)
 

@@ -47,6 +47,13 @@ def test_wrong_entries_are_counted_over_time():
     assert [row[1:] for row in rows if row[0] == "missing"] == [(0, 0), (1, 2), (2, 1), (4, 0)]
 
 
+def test_the_legend_of_wrong_entries_covers_no_data():
+    figure = plot_stale_entries(RECORDS, 10).figure
+    figure.draw_without_rendering()
+    (axes,) = figure.axes
+    assert not axes.get_legend().get_window_extent().overlaps(axes.get_window_extent())
+
+
 @pytest.mark.slow
 def test_plot_repeats_a_run_that_had_no_gossip(tmp_path):
     bundle = simswarm.run("""

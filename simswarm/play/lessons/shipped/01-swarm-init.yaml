@@ -9,8 +9,7 @@ steps:
       cluster: nodes.node1.role == 'manager'
     explanation: >-
       `node1` is now a manager, and the leader of a swarm of one node. Its card shows what it has
-      created: a certificate of its own, the key of a certificate authority, two join tokens, and an
-      encrypted log.
+      created: a certificate of its own, the key of a certificate authority, and two join tokens.
 
   - text: Print the root certificate of the swarm's certificate authority (CA).
     node: node1
