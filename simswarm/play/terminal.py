@@ -167,10 +167,10 @@ class Terminal:
         if (progress := self._lesson) is None:
             return
         step = progress.current_step
-        is_step_command = step is not None and step.command == command.strip()
+        is_attempt = step is not None and step.is_attempted_by(command)
         if self._requested_step is not None:
             await self._start_lesson(progress.lesson, self._requested_step)
-        elif is_step_command and progress.done == self._shown_steps and not self.prompt.is_asking:
+        elif is_attempt and progress.done == self._shown_steps and not self.prompt.is_asking:
             self.notify(format_stuck_step(progress))
         else:
             await self._continue_lesson(progress)
@@ -198,7 +198,7 @@ class Terminal:
             await play_until_paused(self._playground)
             self.notify(format_wait(events.read(step.layer), self._playground.session.now))
             if lesson.done == self._shown_steps:
-                if lesson.is_overdue:
+                if lesson.is_stuck:
                     self.notify(format_stuck_step(lesson))
                 return
             self._report_progress(lesson)

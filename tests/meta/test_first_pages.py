@@ -6,6 +6,8 @@ import math
 import re
 import runpy
 import shlex
+import subprocess
+import sys
 
 import pytest
 import yaml
@@ -137,12 +139,21 @@ def test_each_of_the_eight_questions_has_its_own_lesson():
 
 
 @pytest.mark.slow
-def test_the_exercise_of_the_teaching_guide_can_be_solved(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    write_examples(DOCS / "how-to" / "teaching.md", tmp_path)
-    answer = tmp_path / "alice.yml"
-    answer.write_text(answer.read_text().replace("rollback}", "rollback, order: start-first}"))
-    assert run(["run", "exercise.yaml", "--set", "stack=./alice.yml"]) == 0
+def test_the_sweep_of_the_teaching_guide_tells_a_solution_from_a_wrong_answer(tmp_path):
+    page = DOCS / "how-to" / "teaching.md"
+    write_examples(page, tmp_path)
+    wrong = (tmp_path / "stack.yml").read_text()
+    solved = wrong.replace("rollback}", "rollback, order: start-first}")
+    (tmp_path / "handed-in").mkdir()
+    (tmp_path / "handed-in/alice.yml").write_text(wrong)
+    (tmp_path / "handed-in/bob.yml").write_text(solved)
+    (arguments,) = re.findall(r"^simswarm (sweep .*)", page.read_text(), re.MULTILINE)
+    command = ["sh", "-c", f"{shlex.quote(sys.executable)} -m simswarm {arguments} -j 1"]
+    table = subprocess.run(
+        command, cwd=tmp_path, capture_output=True, text=True, check=False
+    ).stdout
+    assert re.search(r"alice\.yml +0 of 1 +no: .* yes", table)
+    assert re.search(r"bob\.yml +1 of 1 +0 failed +yes", table)
 
 
 def test_the_index_or_the_api_overview_links_to_every_page():

@@ -13,6 +13,7 @@ import simswarm
 from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons, play_until_paused
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.terminal import Terminal
+from simswarm.play.web.messages import PollRequest
 from simswarm.play.web.workspace import Workspace
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -80,7 +81,8 @@ async def finish(workspace: Workspace) -> bool:
             await play_until_paused(workspace.playground)
         else:
             await type_line(workspace, step.node, step.command)
-        if progress.done == done:
+        assert progress.is_stuck == (progress.done == done)
+        if progress.is_stuck:
             return False
     return True
 
@@ -156,6 +158,24 @@ def test_the_terminal_stops_there_too_and_offers_the_step_after_its_command() ->
     assert notices.split()[-3:] == ["sim", "goto", "2"]
 
 
+def test_the_page_says_when_a_variant_of_the_steps_command_has_not_completed_it() -> None:
+    lesson = load_lesson("swarm-init")
+    join = "docker swarm join --token $(ssh node1 docker swarm join-token -q manager) node1:2377"
+
+    async def take() -> None:
+        async with open_workspace(lesson) as workspace:
+            await workspace.start_lesson(lesson, 6)
+            notices = []
+            for line in ("docker swarm join-token worker", "docker swarm join --help", join, "ls"):
+                await type_line(workspace, "node2", line)
+                notices.append(workspace.poll(PollRequest()).lesson.notice)
+            assert notices == [None, None, *2 * ["That didn't complete the step."]]
+            await workspace.start_lesson(lesson, 6)
+            assert workspace.poll(PollRequest()).lesson.notice is None
+
+    asyncio.run(take())
+
+
 @pytest.mark.parametrize("step", [0, 4])
 def test_an_invalid_step_discards_nothing(step: int) -> None:
     message = f"expected a step from 1 to 3, found {step}"
@@ -175,13 +195,11 @@ def test_going_to_a_step_needs_a_lesson() -> None:
     assert "there is no lesson" in asyncio.run(type_in_terminal(None, "sim goto 1"))[0]
 
 
-@pytest.mark.parametrize(
-    ("line", "remark"), [("echo a", ""), ("sim goto 2", ", 1 of them by going to a step")]
-)
-def test_a_saved_session_names_its_lesson_and_its_progress(line, remark, tmp_path, monkeypatch):
+@pytest.mark.parametrize("line", ["echo a", "sim goto 2"])
+def test_a_saved_session_names_its_lesson_and_its_progress(line, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     asyncio.run(type_in_terminal(WITH_A_WRONG_COMMAND, line, "sim save mine.yaml"))
-    assert simswarm.run("mine.yaml").scenario.title == f"Lesson echoes: 1 of 3 steps done{remark}"
+    assert simswarm.run("mine.yaml").scenario.title == "Lesson echoes: 1 of 3 steps done"
 
 
 def test_a_replayed_step_creates_no_real_file_and_is_echoed_safely(tmp_path, monkeypatch) -> None:

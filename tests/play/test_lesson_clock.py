@@ -173,7 +173,7 @@ def test_a_wait_in_vain_stops_at_the_limit() -> None:
             await student.type("node1", "sim crash node3")
             limit = student.playground.session.now + WAIT_LIMIT
             await student.play()
-            assert (student.progress.done, student.progress.is_overdue) == (1, True)
+            assert (student.progress.done, student.progress.is_stuck) == (1, True)
             assert limit <= student.playground.session.now <= limit + SECOND
 
     asyncio.run(take())

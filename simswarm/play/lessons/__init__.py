@@ -12,7 +12,7 @@ from simswarm.play.lessons.model import Lesson, Step
 from simswarm.play.lessons.progress import WAIT_SPEEDS, LessonProgress, start_lesson
 from simswarm.play.lessons.skipping import play_until_paused, require_step, skip_to_step
 from simswarm.play.lessons.text import (
-    OVERDUE_NOTICE,
+    describe_stuck_step,
     format_current_step,
     format_lesson_list,
     format_progress,
@@ -22,11 +22,11 @@ from simswarm.play.lessons.text import (
 )
 
 __all__ = [
-    "OVERDUE_NOTICE",
     "WAIT_SPEEDS",
     "Lesson",
     "LessonProgress",
     "Step",
+    "describe_stuck_step",
     "format_current_step",
     "format_lesson_list",
     "format_progress",

@@ -21,6 +21,8 @@ from simswarm.swarm.model.strategies import Strategy
 MAX_STEPS = 100
 MAX_PATTERN_LENGTH = 500
 _FILE_NAME = re.compile(r"\w[\w.-]{0,63}(/\w[\w.-]{0,63}){0,3}", re.ASCII)
+_SUBCOMMAND = re.compile(r"\b(docker( [a-z][a-z-]*){1,2}|sim [a-z]+)(?!\S)")
+"""A command without its options, such as `docker swarm join`."""
 
 
 def _require_valid_pattern(pattern: str) -> str:
@@ -82,6 +84,14 @@ class Step(FrozenModel):
     """The text that is shown once the step is done."""
     layer: Layer = "tasks"
     """The layer of the page that shows the step's subject."""
+
+    def is_attempted_by(self, line: str) -> bool:
+        """Return True if a line is the step's command, or has its subcommand in any variant."""
+        if self.command is None or "--help" in line.split():
+            return False
+        subcommand = _SUBCOMMAND.search(self.command)
+        wanted = self.command if subcommand is None else subcommand[0]
+        return f" {' '.join(wanted.split())} " in f" {' '.join(line.split())} "
 
     @model_validator(mode="after")
     def _check_kind(self) -> Self:

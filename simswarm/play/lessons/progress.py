@@ -41,7 +41,6 @@ class Bookmark(NamedTuple):
 
     done_times: list[Instant]
     matched: FinishedCommand | None
-    skipped: int
 
 
 class LessonProgress:
@@ -54,8 +53,6 @@ class LessonProgress:
         self._generation = playground.generation
         self._done_times: list[Instant] = []
         """For each done step, the session time that a rewind must not reach to keep the step."""
-        self.skipped = 0
-        """The number of steps that were replayed instead of taken by the student."""
         self._last_read = self._get_last_command_number()
         """The number of the last command that was compared with a step."""
         self._matched: FinishedCommand | None = None
@@ -71,19 +68,19 @@ class LessonProgress:
     @property
     def bookmark(self) -> Bookmark:
         """The place from which `resume` continues."""
-        return Bookmark(list(self._done_times), self._matched, self.skipped)
+        return Bookmark(list(self._done_times), self._matched)
 
     def resume(self, bookmark: Bookmark) -> None:
         """Continue from a bookmark, in a replay of the session in which it was taken."""
         self._done_times = list(bookmark.done_times)
         self._matched = bookmark.matched
-        self.skipped = bookmark.skipped
         self._begin_step()
 
     def _begin_step(self) -> None:
-        self._deadline = self._playground.session.now + WAIT_LIMIT
-        self.is_overdue = False
-        """True if the current step has waited for `WAIT_LIMIT` in vain."""
+        self._step_began = self._playground.session.now
+        self._deadline = self._step_began + WAIT_LIMIT
+        self.is_stuck = False
+        """True if the current step has waited for `WAIT_LIMIT`, or was attempted, in vain."""
 
     @property
     def done(self) -> int:
@@ -102,8 +99,7 @@ class LessonProgress:
 
     def describe_progress(self) -> str:
         """Name the lesson, and count its done steps."""
-        text = f"Lesson {self.lesson.name}: {self.done} of {len(self.lesson.steps)} steps done"
-        return f"{text}, {self.skipped} of them by going to a step" if self.skipped else text
+        return f"Lesson {self.lesson.name}: {self.done} of {len(self.lesson.steps)} steps done"
 
     @property
     def has_matching_command(self) -> bool:
@@ -127,7 +123,14 @@ class LessonProgress:
 
     def on_command(self) -> None:
         """Check the requirements after a command line has ended."""
+        step, done = self.current_step, self.done
         self._update()
+        is_new = self._get_last_command_number() > self._last_ignored
+        if step is not None and self.done == done and is_new:
+            command = self._playground.history[-1]
+            # A command that began earlier has completed the previous step while it was running.
+            if command.started >= self._step_began and step.is_attempted_by(command.line):
+                self.is_stuck = True
 
     def on_instant(self) -> None:
         """Check the requirements while time passes, and pause the clock at the limit of a wait."""
@@ -136,7 +139,7 @@ class LessonProgress:
         if self.is_waiting or session.speed != MANUAL:
             self._update()
         if self.is_waiting and session.now >= self._deadline:
-            self.is_overdue = True
+            self.is_stuck = True
             self._deadline = session.now + WAIT_LIMIT
             self._playground.pause("the step has waited in vain")
 
@@ -161,7 +164,6 @@ class LessonProgress:
         resumed = self._playground.replaced_at
         while self._done_times and self._done_times[-1] >= resumed:
             self._done_times.pop()
-        self.skipped = min(self.skipped, self.done)
         self._generation = self._playground.generation
         self._last_read = self._last_ignored = self._get_last_command_number()
         self._matched = None

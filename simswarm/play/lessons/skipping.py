@@ -44,7 +44,6 @@ async def skip_to_step(
         else:
             await play_until_paused(playground)
             problem = f"it waits in vain until {step.wait_until}"
-        progress.skipped = progress.done
         if progress.done < current:
             raise ScenarioError(printable(f"the replay stopped at step {current}: {problem}"))
 

@@ -12,7 +12,7 @@ from simswarm.swarm.base.time import SECOND, Instant
 
 WIDTH = 80
 MAX_EVENTS = 8
-OVERDUE_NOTICE = (
+_OVERDUE_NOTICE = (
     f"That didn't happen within {WAIT_LIMIT // SECOND} s, probably because the swarm has taken "
     "another course."
 )
@@ -60,9 +60,14 @@ def format_wait(events: Sequence[str], now: Instant) -> str:
     return textwrap.indent("\n".join(lines), "    ") + "\n"
 
 
+def describe_stuck_step(progress: LessonProgress) -> str:
+    """Say that the current step's wait or command was in vain."""
+    return _OVERDUE_NOTICE if progress.is_waiting else "That didn't complete the step."
+
+
 def format_stuck_step(progress: LessonProgress) -> str:
-    """Say that the current step's wait or command was in vain, and offer to go to that step."""
-    problem = OVERDUE_NOTICE if progress.is_waiting else "That didn't complete the step."
+    """Say that the current step was in vain, and offer to restart it."""
+    problem = describe_stuck_step(progress)
     offer = "To discard what you have typed, and replay the lesson up to this step:"
     return f"{_wrap(f'{problem} {offer}')}\n\n    sim goto {progress.done + 1}\n"
 

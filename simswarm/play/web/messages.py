@@ -139,8 +139,8 @@ class LessonState(Struct, frozen=True):
     steps: list[StepState]
     done: int
     conclusion: str
-    overdue_notice: str | None
-    """The notice that the current step has waited in vain."""
+    notice: str | None
+    """The notice that the current step's wait or command was in vain."""
 
 
 class NodeDetails(Struct, frozen=True):

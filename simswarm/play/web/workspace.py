@@ -10,10 +10,10 @@ from msgspec import Raw
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.election_timers import read_election_timers
 from simswarm.play.lessons import (
-    OVERDUE_NOTICE,
     WAIT_SPEEDS,
     Lesson,
     LessonProgress,
+    describe_stuck_step,
     require_step,
     skip_to_step,
     start_lesson,
@@ -157,5 +157,8 @@ class Workspace:
             )
             for n, step in enumerate(lesson.steps)
         ]
-        notice = OVERDUE_NOTICE if self.progress.is_overdue else None
+        # A command that has asked a question isn't over yet.
+        is_asking = any(console.keyboard.prompt.is_asking for console in self._consoles.values())
+        is_stuck = self.progress.is_stuck and not is_asking
+        notice = describe_stuck_step(self.progress) if is_stuck else None
         return LessonState(self.lessons.index(lesson), steps, done, lesson.conclusion, notice)

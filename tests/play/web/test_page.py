@@ -247,6 +247,7 @@ def test_a_wait_is_played_across_a_reload_and_a_student_can_go_back_if_it_is_in_
         expect(tab.locator(".current .play")).to_contain_text("Playing until the leader marks")
         button(tab, "100×").click()
         expect(tab.locator(".current .offer")).to_contain_text("didn't happen within 120 s")
+        expect(button(tab, "Restart this step")).to_be_visible()
         expect(button(tab, "Resume")).to_be_visible()
         assert_accessible(tab)
         assert "?lesson=failover&step=3#" in tab.url

@@ -119,7 +119,7 @@ class Guide {
     this.body.scrollTop = 0;
   }
 
-  drawLesson({ position, steps, done, conclusion, overdue_notice: notice }) {
+  drawLesson({ position, steps, done, conclusion, notice }) {
     const { title, question } = this.catalogue[position];
     const next = this.catalogue[position + 1];
     updateChildren(
@@ -190,16 +190,17 @@ class Guide {
     );
   }
 
-  /** Return the offer to go to a step, with the notice that the current step has waited in vain. */
+  /** Return the offer to go to a step, with the notice that the current step was in vain. */
   offer(position, step, isCurrent, notice) {
-    const isOverdue = isCurrent && notice !== null;
-    const onclick = () => this.goTo(position, step);
+    const isStuck = isCurrent && notice !== null;
+    const onclick = () => this.goTo(position, step, isCurrent ? "Restart" : "Go to");
+    const label = isCurrent ? "Restart this step" : "Go to this step";
     return html(
       "div",
       "offer",
-      isOverdue && html("p", { class: "alarm", role: "alert" }, notice),
-      isCurrent && !isOverdue && html("span", "muted", "Stuck? "),
-      html("button", { class: isOverdue ? "button" : "link", onclick }, "Go to this step"),
+      isStuck && html("p", { class: "alarm", role: "alert" }, notice),
+      isCurrent && !isStuck && html("span", "muted", "Stuck? "),
+      html("button", { class: isStuck ? "button" : "link", onclick }, label),
     );
   }
 
@@ -243,11 +244,11 @@ class Guide {
       await this.choose(position);
   }
 
-  async goTo(position, step) {
+  async goTo(position, step, verb) {
     const warning =
       "This discards what you have typed in the lesson, restores the lesson's files, and replays its " +
       "own steps up to this one. To keep the session, cancel and save it first.";
-    if (await askToConfirm(`Go to step ${step}`, warning, "Go to step"))
+    if (await askToConfirm(`${verb} step ${step}`, warning, `${verb} step`))
       await this.choose(position, step);
   }
 
