@@ -105,9 +105,16 @@ PLAYGROUND_PICTURE = re.compile(r"^!\[.+\]\(docs/pictures/playground\.png\)$", r
 PLAYGROUND_BUTTON = """\
 <p class="playground"><a href="{root}play/index.html">Open the playground</a>
 It runs in your browser, without an installation or an account.</p>"""
-PLAYGROUND_INVITATION = """\
-At its prompt, type `simswarm run outage.yaml` to get the verdict of the example below. To test your
-own stack, paste it into the *Files* tab as `stack.yml`, and type `simswarm init stack.yml`."""
+ELECTION = "play/index.html?lesson=failover&amp;step=7"
+"""The step at which a swarm is running, and the visitor crashes its leader."""
+FRONT_PAGE_INVITATION = f"""\
+<p class="playground"><a href="{ELECTION}">Crash a leader</a>
+<a href="play/index.html">Open the playground</a>
+<a href="docs/gallery.html">Watch a demo</a></p>
+
+The playground runs in your browser, without an installation or an account. At its prompt, type
+`simswarm run outage.yaml` to watch the example below. To test your own stack, paste it into the
+*Files* tab as `stack.yml`, and type `simswarm init stack.yml`."""
 PLAYGROUND_GUIDES = ("docs/how-to/teaching", "docs/how-to/playground")
 """The pages that have the button below their title."""
 GALLERY_ENTRY = re.compile(r"^- \[(?P<title>.+)\]\((?P<file>\S+)\) `(?P<name>\S+)`", re.MULTILINE)
@@ -134,15 +141,15 @@ def add_sidebar(_app: Sphinx, page: str, source: list[str]) -> None:
 
 def link_playground(_app: Sphinx, page: str, source: list[str]) -> None:
     """Link the playground, which `make site` adds. The front page also lists the five uses."""
-    button = PLAYGROUND_BUTTON.format(root="../" * page.count("/"))
     if page in PLAYGROUND_GUIDES:
+        button = PLAYGROUND_BUTTON.format(root="../" * page.count("/"))
         title, _, text = source[0].partition("\n")
         source[0] = f"{title}\n\n{button}\n{text}"
     elif page == FRONT_PAGE:
         # Sphinx fills an empty link with the title of its target.
         uses = "\n".join(f"- **[]({guide}.md).** {summary}" for guide, summary in GUIDES.items())
-        picture = r'<a href="play/index.html">\g<0></a>'
-        parts = [button, PLAYGROUND_INVITATION, uses, picture]
+        picture = rf'<a href="{ELECTION}">\g<0></a>'
+        parts = [FRONT_PAGE_INVITATION, picture, uses]
         source[0] = PLAYGROUND_PICTURE.sub("\n\n".join(parts), source[0])
 
 

@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 import argparse
+from dataclasses import replace
 from pathlib import Path
 
 import simswarm
@@ -18,6 +19,8 @@ from simswarm.swarm.base.time import SECOND
 SCENARIO_FOLDERS = ("teaching", "incidents")
 ABOUT_THE_INITIAL_DEPLOY = ("missing-bind-folder", "placement", "wrong-constraint")
 """The demos whose outcome is already visible at their first event."""
+NAVIGATION = """\
+<nav><a href="../gallery.html">← All demos</a> · <a href="../../index.html">simswarm</a></nav>"""
 
 
 def list_gallery_scenarios() -> dict[str, Path]:
@@ -45,7 +48,9 @@ def write_gallery(site: Path) -> None:
         run = simswarm.run(path)
         # By default, the page would tell the reader to replay a bundle that only this process has.
         run.command = format_run_command(name, "--seed", run.seed)
-        run.view(at=find_opening_time(run), predict=True).save(folder / f"{name}.html")
+        page = run.view(at=find_opening_time(run), predict=True)
+        linked = replace(page, html=page.html.replace("<body>", f"<body>\n{NAVIGATION}", 1))
+        linked.save(folder / f"{name}.html")
 
 
 def main() -> None:

@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 import simswarm
+from simswarm.play.lessons import load_lesson
 from simswarm.scenario.loading.load import load_scenario
 from tools import gallery
 from tools.pictures import PICTURED_DEMOS, ROOT
@@ -45,11 +46,15 @@ def test_every_relative_link_of_the_readme_has_a_target_in_the_repository():
 
 
 @pytest.mark.slow
-def test_the_front_page_leads_with_the_playground_and_the_five_guides(site):
+def test_the_front_page_leads_with_an_election_the_playground_the_gallery_and_the_guides(site):
     article = (site / "README.html").read_text().partition("<article")[2]
     links = re.findall(r'href="([^"#]+)"', article)
     assert len(GUIDES) == 5
-    assert links[:6] == ["play/index.html", *(f"docs/{guide}.html" for guide in GUIDES)]
+    election, playground, demos, picture, *guides = links[:9]
+    assert (playground, demos, picture) == ("play/index.html", "docs/gallery.html", election)
+    assert guides == [f"docs/{guide}.html" for guide in GUIDES]
+    lesson, step = re.fullmatch(r"play/index.html\?lesson=(\S+)&amp;step=(\d+)", election).groups()
+    assert load_lesson(lesson).steps[int(step) - 1].text.startswith("Now crash the leader")
 
 
 @pytest.mark.slow
@@ -92,7 +97,9 @@ def test_every_title_and_picture_of_the_gallery_links_to_the_viewer_page_of_its_
     names = GALLERY_NAME.findall((ROOT / "docs/gallery.md").read_text())
     assert sorted(simulated) == sorted(names)
     for name, link in zip(names, links, strict=True):
-        assert f"simswarm run {name} --seed 1" in (site / "docs" / link).read_text()
+        page = (site / "docs" / link).read_text()
+        assert f"simswarm run {name} --seed 1" in page
+        assert '<body>\n<nav><a href="../gallery.html">' in page
     pictured = re.findall(r'<a href="gallery/(\S+)\.html"><img [^>]*/gallery-(\S+)\.png"', html)
     assert pictured == [(name, name) for name in PICTURED_DEMOS]
 
