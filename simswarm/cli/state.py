@@ -33,7 +33,7 @@ class State:
         self.owns_process = False
         """True in the program `simswarm`; False if another program calls the commands."""
         self.is_in_browser = False
-        """True at the static page's prompt, which has only `init`, `check`, `run` and `replay`."""
+        """True at the static page's prompt, which has only a few commands."""
         self.reset()
 
     def reset(self) -> None:
@@ -48,6 +48,8 @@ class State:
         """True if the machine-readable result of this invocation has been printed."""
         self.is_stdout_closed = False
         """True once the reader has closed stdout. Commands that only print can stop then."""
+        self.viewer_html = ""
+        """The page that the static page should display when the command has ended, if any."""
 
     @property
     def shows_progress(self) -> bool:

@@ -21,7 +21,7 @@ from simswarm.cli.options import (
 )
 from simswarm.cli.outputs import save_run
 from simswarm.cli.running import run_with_progress
-from simswarm.cli.state import print_result, print_status, put
+from simswarm.cli.state import print_result, print_status, put, state
 from simswarm.cli.strategy import STRATEGY, apply_strategy_option, load_bundle_scenario
 from simswarm.files.userfiles import check_outputs, is_protected_input_file
 
@@ -111,6 +111,9 @@ def view(
                 page = build_swarm_page(*recordings, at=moment, predict=predict)
     except InvalidSpec as error:
         raise InvalidUsage(error.message) from None
+    if out is None and state.is_in_browser:
+        state.viewer_html = page.html
+        return
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
     path = page.save(out or bundles[0].path.with_name(f"{stem}.html"))
     print_result({"page": str(path)}, lambda: put(str(path)))
@@ -200,6 +203,7 @@ def _read_recording(bundle: Bundle) -> Recording:
             message = f"{problem}, so the stored verdicts aren't shown"
             doubt = {"name": "bundle", "verdict": "undecided", "message": message, "at": None}
             result |= {"verdict": "undecided", "expectations": [doubt], "invariants": []}
+            result["remarks"] = []
         scenario = load_locked(bundle.lock)
         origin = replace(scenario.origin, is_changed=bool(bundle.meta.get("changed")))
         return Recording(scenario.with_origin(origin), result, bundle.trace(), bundle.command)

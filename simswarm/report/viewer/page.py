@@ -57,6 +57,8 @@ class Heading:
     """`pass`, `fail` or `undecided`."""
     summary: str = ""
     """The reason for the verdict."""
+    hints: Sequence[str] = ()
+    """The remedies for a run that didn't pass."""
     command: str = ""
     """The command that repeats the run."""
     not_modelled: Sequence[str] = ()
@@ -222,6 +224,7 @@ def _render_heading(heading: Heading) -> str:
     elif verdict.strip():
         parts.append(f'<p class="verdict answer">{verdict}</p>')
     facts = (
+        *(("Hint", "hint answer", _render_prose(hint)) for hint in heading.hints),
         ("Repeat", "command", escape_html(heading.command)),
         ("Not modelled", "limits", _render_prose("; ".join(heading.not_modelled))),
         ("Question", "question", _render_prose(heading.question)),

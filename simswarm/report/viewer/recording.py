@@ -49,6 +49,7 @@ class Recording:
         scenario = self.scenario
         checks = self._build_checks()
         model = result.get("model", {})
+        remarks = result.get("remarks", ())
         traffic = [
             f"{name}: {flow['failed']:,} of {plural(flow['requests'], 'request')} failed"
             for name, flow in zip(
@@ -60,6 +61,7 @@ class Recording:
             title=scenario.title,
             verdict=result.get("verdict") or "",
             summary=self._summarize_verdict(checks),
+            hints=[remark["message"] for remark in remarks if remark["effect"] == "hint"],
             command=self.command,
             not_modelled=model.get("not_modelled", ()),
             question=scenario.question,

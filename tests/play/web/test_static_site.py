@@ -217,6 +217,8 @@ def run_line(tab, line):
     """Run a line, and return its output."""
     enter(tab, f"clear\n{line}\necho end-$((6 * 7))")
     expect_output(tab, "end-42")
+    if tab.locator("#viewer").is_visible():
+        button(tab, "← Back to the prompts").click()
     output = screen(tab).inner_text()
     enter(tab, "clear")
     expect(screen(tab)).to_be_empty()
@@ -262,7 +264,62 @@ def test_the_prompt_gives_the_verdicts_and_digests_of_native_python(tab, tmp_pat
 def test_the_prompt_suggests_only_the_commands_that_it_has(tab):
     output = run_line(tab, "simswarm --help; simswarm run outage.yaml --set 'expect=[]'")
     assert "PASS" in output
-    assert set(re.findall(r"simswarm (\w+)", output)) == {"has", "init", "check", "run", "replay"}
+    commands = {"init", "check", "run", "view", "replay"}
+    assert set(re.findall(r"simswarm (\w+)", output)) == {"has", *commands}
+
+
+def write_scenario(tab, name, title="short"):
+    settings = "cluster: {managers: 1, workers: 0}, until: 1s, seed: 1"
+    run_line(tab, f"""echo '{{simswarm: 1, title: "{title}", {settings}}}' > {name}.yaml""")
+
+
+def test_a_run_opens_in_the_viewer_which_the_keyboard_closes_and_opens(tab):
+    markup = "</script></iframe><img src=x>"
+    write_scenario(tab, "first", markup)
+    enter(tab, "simswarm run first.yaml")
+    dialog, viewer = tab.locator("#viewer"), tab.frame_locator("#viewer iframe")
+    expect(viewer.locator("h1")).to_have_text(f"first {markup}", timeout=TIMEOUT_MS)
+    expect(viewer.locator(".nodes .node")).to_have_count(1)
+    assert tab.locator("img").count() == viewer.locator("img").count() == 0
+    assert dialog.bounding_box() == {"x": 0, "y": 0, **tab.viewport_size}
+    assert tab.frames[1].evaluate("origin") == "null"
+    assert_accessible(tab)
+    tab.keyboard.press("End")
+    expect(viewer.locator(".clock")).to_have_text("1.0 s")
+    tab.keyboard.press("Escape")
+    expect(dialog).to_be_hidden()
+    expect(tab.locator(".console:visible textarea")).to_be_focused()
+    expect_output(tab, "simswarm view .simswarm/")
+    button(tab, "View the run").press("Enter")
+    expect(viewer.locator(".clock")).to_have_text("1.0 s")
+    button(tab, "← Back to the prompts").click()
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "simswarm run second.yaml -q",
+        "simswarm --format json run second.yaml",
+        "for seed in 1 2; do simswarm run second.yaml --seed $seed; done",
+        "simswarm run missing.yaml",
+        "simswarm run second.yaml --verify",
+    ],
+)
+def test_a_run_that_is_not_shown_discards_the_viewer_of_the_previous_one(tab, line):
+    write_scenario(tab, "second")
+    run_line(tab, "simswarm run second.yaml")
+    expect(button(tab, "View the run")).to_be_visible()
+    run_line(tab, line)
+    expect(button(tab, "View the run")).to_be_hidden()
+    assert tab.locator("#viewer iframe").count() == 0
+
+
+def test_view_shows_a_saved_run(tab):
+    write_scenario(tab, "third")
+    enter(tab, "simswarm run third.yaml -q\nsimswarm view last")
+    heading = tab.frame_locator("#viewer iframe").locator("h1")
+    expect(heading).to_contain_text("third", timeout=TIMEOUT_MS)
+    button(tab, "← Back to the prompts").click()
 
 
 def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):

@@ -16,6 +16,7 @@ from playwright.sync_api import expect
 import simswarm
 from simswarm.analysis.audit.output.page.document import render_audit_page
 from simswarm.analysis.audit.summary import summarize
+from simswarm.cli.app import run as run_command
 from simswarm.report.viewer import (
     Heading,
     NodeState,
@@ -31,6 +32,7 @@ from simswarm.report.viewer import (
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.analysis.audit.audited import InProcess, audited
 from tests.browsers import assert_accessible, open_chromium, serious_findings
+from tools.pictures import ROOT, write_examples
 
 pytestmark = pytest.mark.slow
 expect.set_options(timeout=60_000)
@@ -264,6 +266,21 @@ def test_the_broken_call_is_marked_with_its_cause_while_requests_fail(visit, out
     assert visit(outage.view()).locator(".calls").count() == 0
 
 
+def test_the_tutorial_shows_its_verdict_its_broken_call_and_its_hints_without_scrolling(
+    visit, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    write_examples(ROOT / "docs/tutorial.md", tmp_path)
+    assert run_command(["init", "stack.yml"]) == 0
+    tab = visit(simswarm.run("scenario.yaml").view())
+    tab.set_viewport_size({"width": 1366, "height": 730})  # the static playground adds a bar
+    expect(tab.locator(".hint").last).to_contain_text("Run a second replica of web")
+    for part in (".verdict summary", ".hint", ".causes li"):
+        expect(tab.locator(part).last).to_be_in_viewport(ratio=0.99)
+    press(tab, "h")
+    expect(tab.locator(".hint").last).to_be_hidden()
+
+
 def test_a_laptop_shows_the_failure_of_a_zone_without_scrolling(visit):
     tab = visit(simswarm.run(ZONES).view(at="11s"))
     tab.set_viewport_size({"width": 1366, "height": 768})
@@ -312,10 +329,11 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
         return msgspec.structs.replace(record, node=record.node + ATTACK, values=values)
 
     texts = dict.fromkeys(("name", "title", "question", "look_for"), ATTACK)
+    hint = {"effect": "hint", "message": ATTACK}
     run = replace(
         outage._recording(),
         scenario=outage.scenario.model_copy(update=texts),
-        result=outage.result | {"warnings": [ATTACK], "verdict": ATTACK},
+        result=outage.result | {"warnings": [ATTACK], "verdict": ATTACK, "remarks": [hint]},
         records=[attacked(record) for record in outage.trace],
         command=ATTACK,
     )
@@ -324,7 +342,10 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
     )
     step = replace(step, details=(f"now {ATTACK}",))
     for page, parts in (
-        (build_swarm_page(run, at=25 * SECOND), ("h1", ".command", ".node", ".queue p", ".story")),
+        (
+            build_swarm_page(run, at=25 * SECOND),
+            ("h1", ".hint", ".command", ".node", ".queue p", ".story"),
+        ),
         (
             build_protocol_page(Heading(ATTACK), [ATTACK], [step]),
             ("h1", "thead", "tbody", ".effects"),

@@ -71,8 +71,16 @@ _OPEN_BLOCK = re.compile(r"\b(do|then|else)\s*\Z")
 class BrowserFiles(MemoryFiles):
     """A directory of Pyodide's in-memory file system."""
 
-    def __init__(self, simswarm: Callable[[Path, ShellCall], Awaitable[int]]) -> None:
-        """Create the directory. The command `simswarm` receives its path, and the call."""
+    def __init__(
+        self, simswarm: Callable[[Path, ShellCall], Awaitable[int]], on_end: Callable[[], None]
+    ) -> None:
+        """Create the directory.
+
+        Args:
+            simswarm: Runs the command `simswarm`. It receives the directory's path, and the call.
+            on_end: Is called whenever a command line of a shell has ended.
+        """
+        self._on_end = on_end
         self._root = tempfile.mkdtemp()
         self._simswarm = partial(simswarm, Path(self._root))
         for directory in (HOME, "/dev", "/etc", "/proc/sys/kernel", "/tmp", "/usr/bin"):
@@ -106,7 +114,7 @@ class BrowserFiles(MemoryFiles):
 
     def open_shell(self, commands: Mapping[str, ShellCommand]) -> Shell:
         own = {"openssl": _openssl, "simswarm": self._simswarm, "ssh": _ssh, "touch": self._touch}
-        return BrowserShell(self._root, {**commands, **own})
+        return BrowserShell(self._root, {**commands, **own}, self._on_end)
 
     async def _touch(self, call: ShellCall) -> int:
         """Replace this build's `touch`, which can't set the time of a host's file."""
@@ -177,9 +185,12 @@ class _Streams:
 class BrowserShell(Shell):
     """A session of bashkit's browser build."""
 
-    def __init__(self, root: str, commands: Mapping[str, ShellCommand]) -> None:
+    def __init__(
+        self, root: str, commands: Mapping[str, ShellCommand], on_end: Callable[[], None]
+    ) -> None:
         super().__init__()
         self._root = root
+        self._on_end = on_end
         self._commands |= {"__new_call": self._reserve_relay, **commands}
         self._names = [*commands, _READER]
         self._outcomes: dict[str, str] = {}
@@ -264,6 +275,7 @@ class BrowserShell(Shell):
         except JsException as error:
             return ShellResult(FAILURE, error.message)
         finally:
+            self._on_end()
             await self._end_script()
             await self._remember_variables()
 

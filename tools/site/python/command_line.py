@@ -10,18 +10,20 @@ from collections.abc import Sequence
 from contextlib import chdir, redirect_stderr, redirect_stdout
 from io import StringIO
 from pathlib import Path
+from typing import NamedTuple
 
 from simswarm.play.program import USAGE, CommandError
 from simswarm.play.shell import HOME
 from simswarm.swarm.base.errors import Unsupported
 
-_COMMANDS = ("init", "check", "run", "replay")
+_COMMANDS = ("init", "check", "run", "view", "replay")
 _HELP = """\
-On this page, simswarm has four commands. They use the page's files, and leave its swarm alone.
+On this page, simswarm has five commands. They use the page's files, and leave its swarm alone.
 
   simswarm init STACK     create a scenario from a stack file; paste yours into the Files tab
   simswarm check FILE     validate a scenario or a stack file
-  simswarm run FILE       simulate a scenario, such as outage.yaml, and print its verdict
+  simswarm run FILE       simulate a scenario, such as outage.yaml, and show what happened
+  simswarm view last      show a saved run in the viewer
   simswarm replay last    reproduce a run
 
 Each of them accepts --help. The other commands need an installation.
@@ -29,12 +31,23 @@ Each of them accepts --help. The other commands need an installation.
 _MISSING_OPTIONS = {
     "init": ("--from-swarm",),
     "run": ("--strategy", "--verify", "--predict"),
+    "view": ("--strategy",),
     "replay": ("--strategy",),
 }
 """The options that need Docker, the user's Python, a second process or a terminal."""
 _REPORT_WIDTH = 120
 """The columns of the prompt on a laptop. The page would scroll a longer row sideways."""
 _LIMIT = "not available in the browser: {}; install simswarm to use it"
+
+
+class CommandResult(NamedTuple):
+    """What a call of `simswarm` has produced."""
+
+    status: int
+    output: str = ""
+    errors: str = ""
+    viewer_html: str = ""
+    """The viewer's page of the run that should be displayed, if any."""
 
 
 class _MissingModules:
@@ -46,8 +59,8 @@ class _MissingModules:
             raise Unsupported(_LIMIT.format("a scenario with x-hunt or x-mutant"))
 
 
-def run_command_line(root: Path, directory: str, arguments: Sequence[str]) -> tuple[int, str, str]:
-    """Run `simswarm` with some arguments, and return its exit status, output and errors.
+def run_command_line(root: Path, directory: str, arguments: Sequence[str]) -> CommandResult:
+    """Run `simswarm` with some arguments.
 
     Args:
         root: The directory of Pyodide's file system that is `/` at the prompt.
@@ -58,22 +71,23 @@ def run_command_line(root: Path, directory: str, arguments: Sequence[str]) -> tu
         CommandError: The browser lacks the command or one of its options.
     """
     _prepare_python(root)
-    from simswarm.cli.app import move_global_flags_first, run
+    from simswarm.cli.app import run
     from simswarm.cli.state import state
 
-    words = move_global_flags_first(arguments)
-    command = _find_command(words)
-    if command == "help" or (command is None and "--version" not in words):
-        return 0, _HELP, ""
+    command = find_command(arguments)
+    if command == "help" or (command is None and "--version" not in arguments):
+        return CommandResult(0, _HELP)
     if command not in (None, *_COMMANDS):
         raise CommandError(f"simswarm: there is no command '{command}' here\n{_HELP}", USAGE)
     state.is_in_browser = True
     output, errors = StringIO(), StringIO()
     with chdir(f"{root}{directory}"), redirect_stdout(output), redirect_stderr(errors):
-        for word in words:
+        for word in arguments:
             _check_argument(root, command or "", word)
-        status = run(words)
-    return status, *(stream.getvalue().replace(str(root), "") for stream in (output, errors))
+        # The output appears only at the end, when a line of progress would be of no use.
+        status = run(["--no-progress", *arguments])
+    printed, warned = (stream.getvalue().replace(str(root), "") for stream in (output, errors))
+    return CommandResult(status, printed, warned, state.viewer_html)
 
 
 def _prepare_python(root: Path) -> None:
@@ -86,7 +100,7 @@ def _prepare_python(root: Path) -> None:
     Path(HOME).symlink_to(f"{root}{HOME}")  # for paths such as ~/stack.yml
 
 
-def _find_command(words: Sequence[str]) -> str | None:
+def find_command(words: Sequence[str]) -> str | None:
     """Return the first word that is neither a global flag nor its value."""
     for previous, word in zip(["", *words], words, strict=False):
         if not word.startswith("-") and previous != "--format":

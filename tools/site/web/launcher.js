@@ -14,8 +14,9 @@ class WorkerClient {
   /**
    * `onProgress({ text, share })` follows the start; `share` is null if it is unknown.
    * `onBusy({ command, snapshot })` is called before and after a command that blocks the worker.
+   * `onViewer(page)` receives the HTML of a run to show, or "" if the previous one is out of date.
    */
-  constructor(onProgress, onBusy) {
+  constructor({ onProgress, onBusy, onViewer }) {
     this.calls = new Map();
     this.callCount = 0;
     // Only a worker from a blob inherits the page's Content-Security-Policy.
@@ -30,6 +31,7 @@ class WorkerClient {
         if (data.type === "listening") resolve();
         else if (data.type === "progress") onProgress(data);
         else if (data.type === "busy") onBusy(data);
+        else if (data.type === "viewer") onViewer(data.page);
         else this.settle(data);
       };
     });
@@ -47,6 +49,49 @@ class WorkerClient {
     this.calls.delete(id);
     if (error === undefined) resolve(value);
     else reject(new RequestError(error, null));
+  }
+}
+
+/** The viewer of the last run, which covers the window, and the button that opens it again. */
+class RunViewer {
+  constructor() {
+    this.opener = html("button", { id: "view-run", hidden: "", onclick: () => this.open() });
+    this.opener.append("View the run");
+    const back = html(
+      "button",
+      { class: "button", onclick: () => this.dialog.close() },
+      "← Back to the prompts",
+      html("kbd", { "aria-hidden": true }, "Esc"),
+    );
+    const note = html("span", "muted", "The full report is at the prompt.");
+    this.dialog = html(
+      "dialog",
+      { id: "viewer", "aria-label": "the run" },
+      html("div", "group", back, note),
+    );
+    byId("stop").before(this.opener);
+    document.body.append(this.dialog);
+    // Keys that are pressed in the frame don't reach the dialog, so the viewer passes Escape on.
+    addEventListener("message", ({ source }) => {
+      if (this.frame && source === this.frame.contentWindow) this.dialog.close();
+    });
+  }
+
+  /** Open a run's page in place of the previous one. With "", only discard the previous one. */
+  show(page) {
+    this.dialog.close();
+    this.frame?.remove();
+    this.opener.hidden = !page;
+    if (!page) return;
+    // The frame inherits the policy. It has no origin, and so can't read this page's storage.
+    this.frame = html("iframe", { title: "the run", sandbox: "allow-scripts", srcdoc: page });
+    this.dialog.append(this.frame);
+    this.open();
+  }
+
+  open() {
+    this.dialog.showModal();
+    this.frame.focus();
   }
 }
 
@@ -140,7 +185,12 @@ async function launch() {
       if (share === null) bar.removeAttribute("value");
       else bar.value = share;
     };
-    client = new WorkerClient(showProgress, (state) => showBusy(page, state));
+    const viewer = new RunViewer();
+    client = new WorkerClient({
+      onProgress: showProgress,
+      onBusy: (state) => showBusy(page, state),
+      onViewer: (run) => viewer.show(run),
+    });
     const notice = await client.call("start", DOWNLOAD_SIZES, NODES, readKeptSession());
     if (notice) showNotice(notice);
   } catch (error) {

@@ -7,6 +7,7 @@ import { createLibraries } from "./libraries.js";
 const locate = (path) => new URL(path, import.meta.url).href;
 const report = (text, share = null) => postMessage({ type: "progress", text, share });
 const reportBusy = (command, snapshot) => postMessage({ type: "busy", command, snapshot });
+const showViewer = (page) => postMessage({ type: "viewer", page });
 let playground; // Python's `StaticPlayground`
 
 /** Download a file, and pass the size of each chunk to `onChunk`. */
@@ -59,7 +60,7 @@ const FUNCTIONS = {
     pyodide.runPython("import gc; gc.disable()"); // Importing makes many objects, and no garbage.
     playground = pyodide
       .pyimport("static_playground")
-      .StaticPlayground(new TextDecoder().decode(course), reportBusy);
+      .StaticPlayground(new TextDecoder().decode(course), reportBusy, showViewer);
     pyodide.runPython("gc.freeze(); gc.enable()");
     report(snapshot ? "Replaying your session" : "Starting the machines");
     return playground.start(nodes, snapshot);

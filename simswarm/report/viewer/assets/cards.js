@@ -82,7 +82,11 @@ class TaskPanel {
   constructor(label, close) {
     this.heading = html("h3");
     this.body = html("div");
-    const onkeydown = (event) => event.key === "Escape" && close();
+    const onkeydown = (event) => {
+      if (event.key !== "Escape") return;
+      event.preventDefault(); // This key press closes only the panel, not the whole viewer.
+      close();
+    };
     this.element = html(
       "section",
       {

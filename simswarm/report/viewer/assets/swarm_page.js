@@ -80,6 +80,7 @@ class SwarmPage {
       ["h", "Hide later events", () => this.seek(this.now, !this.predict)],
       parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
     ]);
+    this.buttons.get(" ").className = "primary";
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend =
       runs.some((run) => run.healthy.length) &&
