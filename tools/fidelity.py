@@ -2,10 +2,10 @@
 
     python -m tools.fidelity [--seeds 100] [--only c-worker-crash] [--out results]
 
-The recordings are in `tests/data/recordings` (Docker Engine 20.10.24, six nodes on one busy
-machine, up to three runs), the scenarios with the same steps in `scenarios/fidelity`. The command
-writes `fidelity.md` and `fidelity.json`, without the facts that are equal. Every difference must
-have its reason in `REASONS`.
+The recordings are in `tests/data/recordings` (six nodes on one busy machine, up to three runs), the
+scenarios with the same steps and the same engine in `scenarios/fidelity`. The command writes
+`fidelity.md` and `fidelity.json`, without the facts that are equal. Every difference must have its
+reason in `REASONS`. The page ends with the comparison of `short_partitions.py`.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from simswarm.live.validate.runs import simulate
 from simswarm.parallel.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
+from tools import short_partitions
 from tools.origin import written_by
 from tools.recordings import read_recording
 
@@ -41,6 +42,8 @@ REASONS: dict[str, str] = {
     "names-manager-faults": "only the phase after the boot differs. The machine was overloaded "
     "while three engines started, for 24 s: managers and polls were late",
     "rolled-back": "the number of ended tasks in a slot depends on how fast containers fail",
+    "v29-names-managers-restart": "the managers answered no reads until their engines had started, "
+    "so the polls missed most nodes that were `unknown` after the election",
 }
 """Recording → the reason why its facts differ."""
 
@@ -54,6 +57,9 @@ these rules: states, messages and counts must be equal or within the simulated
 range, the order of events must be possible, and the managers' delays must lie between the 0.5 % and
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.
+
+The recordings named `v29-…` are of a build from shortly before Engine 29.8.0: moby b985e2313a with
+pull request 53437. [Short partitions](#short-partitions) were recorded with three versions.
 """
 TABLE = """\
 | recording | facts | equal | in range | shown | different |
@@ -103,17 +109,20 @@ def main() -> None:
             if args.only in name:
                 comparisons[name] = compare_recording(name, args.seeds, pool)
                 print(f"{name}: {summary(comparisons[name])}", flush=True)
+        is_wanted = args.only in "short-partitions"
+        partitions = short_partitions.format_section(args.seeds, pool) if is_wanted else []
     if args.only:
         for name, found in comparisons.items():
             print("", *section(name, found), sep="\n")
+        print(*partitions, sep="\n")
         return
-    write(comparisons, origin, args.out)
+    write(comparisons, partitions, origin, args.out)
     different = {name for name, found in comparisons.items() if not found.same}
     if unexplained := different - set(REASONS):
         sys.exit(f"REASONS doesn't explain the differences of {', '.join(sorted(unexplained))}")
 
 
-def write(comparisons: dict[str, Comparison], origin: str, folder: Path) -> None:
+def write(comparisons: dict[str, Comparison], ending: list[str], origin: str, folder: Path) -> None:
     """Write the page, and a JSON file with the facts that aren't equal."""
     counts = [count_verdicts(found) for found in comparisons.values()]
     totals = [sum(column) for column in zip(*counts, strict=True)]
@@ -126,7 +135,7 @@ def write(comparisons: dict[str, Comparison], origin: str, folder: Path) -> None
         lines += section(name, found)
         data[name] = _comparison_to_json(found)
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / "fidelity.md").write_text("\n".join(lines))
+    (folder / "fidelity.md").write_text("\n".join([*lines, *ending]))
     (folder / "fidelity.json").write_text(json.dumps(data, indent=0) + "\n")
 
 

@@ -22,6 +22,7 @@ from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.gossip.agent import GossipAgent, Packet, StateExchange
+from simswarm.swarm.gossip.discovery import ServiceDiscovery
 from simswarm.swarm.gossip.keyring import NO_KEY, KeyTag
 from simswarm.swarm.gossip.memberlist import Alive, Dead, MemberMessage, MemberState, Suspect
 from simswarm.swarm.gossip.networkdb import (
@@ -37,6 +38,8 @@ from simswarm.swarm.gossip.networkdb import (
     TableEvent,
 )
 from simswarm.swarm.gossip.probe import Ack
+from simswarm.swarm.model.versions import get_version_rules
+from simswarm.swarm.node.networks import ENDPOINTS
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.driver import Host
@@ -48,6 +51,7 @@ SUSPICION = "suspicions last long enough"
 PEERS = "peers follow members and networks"
 NEWEST = "the newest entry wins"
 TOMBSTONES = "tombstones last as long as their owner says"
+HIDDEN = "entries are hidden while their owner has failed"
 RETRANSMITS = "gossip is repeated a limited number of times"
 _GOSSIP_TAGS = codec.tags(Packet, StateExchange, BulkSync)
 _ALIVE, _SUSPECT, _DEAD, _ = MemberState
@@ -82,6 +86,10 @@ class _TrackedNode:
 
     name: str
     agent: GossipAgent
+    discovery: ServiceDiscovery
+    remembers_failed_nodes: bool
+    failed: frozenset[str] = frozenset()
+    """The names of the nodes that NetworkDB regards as failed, if it remembers them."""
     members: dict[str, _MemberView] = field(default_factory=dict)
     entries: dict[Key, Entry] = field(default_factory=dict)
     networks: dict[str, Attachment] = field(default_factory=dict)
@@ -108,7 +116,7 @@ class GossipMonitor:
             world_time: Returns the time of the simulation kernel.
             announce: Called for every recorded violation.
         """
-        names = (PRECEDENCE, REFUTATION, SUSPICION, PEERS, NEWEST, TOMBSTONES, RETRANSMITS)
+        names = (PRECEDENCE, REFUTATION, SUSPICION, PEERS, NEWEST, TOMBSTONES, HIDDEN, RETRANSMITS)
         self._rules = {name: Invariant(name, clock) for name in names}
         self.invariants = tuple(self._rules.values())
         for invariant in self.invariants:
@@ -133,10 +141,15 @@ class GossipMonitor:
             return
         node = self._nodes.get(host.name)
         if node is None or node.agent is not networks.gossip:
-            node = self._nodes[host.name] = _TrackedNode(host.name, networks.gossip)
+            rules = get_version_rules(host.config.description.engine_version)
+            node = self._nodes[host.name] = _TrackedNode(
+                host.name, networks.gossip, networks.discovery, rules.remembers_failed_nodes
+            )
         try:
             received = _decode_received_message(node.agent, step_input, effects)
             self._check_member_list(node, received, host)
+            if node.remembers_failed_nodes and (node.failed or node.agent.db.has_failed):
+                self._check_hidden_entries(node, received)
             self._check_table_entries(node, received)
             self._check_sent_packets(node, effects)
         except Exception as error:
@@ -242,15 +255,47 @@ class GossipMonitor:
         for event in received_parts:
             if type(event) is not NetworkEvent or event.node == db.name:
                 continue
-            is_attached = _is_attached_to_network(db, event.node, event.network)
-            holds = is_attached == (event.node in db.peers.get(event.network, ()))
-            if _is_node_active(db, event.node) and not event.leaves:
+            is_active = _is_node_active(db, event.node)
+            is_peer = is_active and _is_attached_to_network(db, event.node, event.network)
+            holds = is_peer == (event.node in db.peers.get(event.network, ()))
+            if is_active and not event.leaves:
                 known = db.attachments.get(event.node, {}).get(event.network)
                 holds = holds and known is not None and known.time >= event.time
             text = "{} did not update its network peers after receiving {}"
             self._check_rule(PEERS, holds, text, node.name, event)
 
     # ── entries ──────────────────────────────────────────────────────────────────────────────
+
+    def _check_hidden_entries(self, node: _TrackedNode, received: _DecodedMessage) -> None:
+        """Check that a failed node's tasks are kept, and are in use exactly when it is back."""
+        db = node.agent.db
+        failed = frozenset(name for name in db.nodes if db.nodes[name].state is NodeState.FAILED)
+        senders = {event.owner for _, event in received.events}
+        owners = (failed ^ node.failed) | (failed & senders)
+        node.failed = failed
+        if not owners:
+            return
+        in_use = {
+            Key(network, ENDPOINTS, id)
+            for binding in node.discovery.services.values()
+            for network, balancer in binding.balancers.items()
+            for id in balancer.endpoints
+        }
+        for entry_key, before in (db.entries | node.entries).items():
+            if before.owner not in owners or before.is_deleted or entry_key.table != ENDPOINTS:
+                continue
+            has_failed = before.owner in failed
+            entry = db.entries.get(entry_key)
+            if entry is None:
+                is_member = _is_attached_to_network(db, db.name, entry_key.network)
+                text = "{} erased the entry {} of a failed node, instead of hiding it"
+                self._check_rule(HIDDEN, not (has_failed and is_member), text, node.name, entry_key)
+            elif has_failed:
+                text = "{} uses the entry {}, although its owner has failed"
+                self._check_rule(HIDDEN, entry_key not in in_use, text, node.name, entry_key)
+            elif entry_key in node.entries and not entry.is_deleted:
+                text = "{} did not restore the entry {} when its owner returned"
+                self._check_rule(HIDDEN, entry_key in in_use, text, node.name, entry_key)
 
     def _check_table_entries(self, node: _TrackedNode, received_message: _DecodedMessage) -> None:
         db = node.agent.db
@@ -305,7 +350,7 @@ class GossipMonitor:
         is_newer = before is None or entry.time > before.time
         text = "{} stored {} with Lamport time {}; expected a newer version issued by its owner"
         self._check_rule(NEWEST, was_sent and is_newer, text, node.name, entry_key, entry.time)
-        if event is not None and event.residual:
+        if event is not None and event.change is Change.DELETE and event.residual:
             lifetime = entry.remaining // SECOND
             text = "{} keeps the tombstone of {} for {} s; expected {} s"
             holds = lifetime == event.residual

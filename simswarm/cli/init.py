@@ -22,21 +22,25 @@ from simswarm.files.userfiles import (
     write_file,
 )
 from simswarm.quoting import format_command, format_path, quote
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, VERSION_COMMAND
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
 EXAMPLE = {
-    SCENARIO: b"""\
+    SCENARIO: f"""\
 simswarm: 1
 name: my-swarm
 title: A worker loses power
 stack: ./stack.yml
-cluster: {managers: 3, workers: 3}
+cluster:
+  managers: 3
+  workers: 3
+  engine: "{DEFAULT_ENGINE}"  # to see yours: {VERSION_COMMAND}
 events:
-- {id: outage, at: 30s, crash: w1}
+- {{id: outage, at: 30s, crash: w1}}
 expect:
-- converged: {after: outage, within: 60s}
-""",
+- converged: {{after: outage, within: 60s}}
+""".encode(),
     "stack.yml": b"""\
 version: "3.9"
 services:

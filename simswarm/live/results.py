@@ -103,8 +103,6 @@ class RealTimeResultBuilder(ResultBuilder):
     def list_remarks(self) -> list[Remark]:
         """Return the remarks on the run, with notes on how the live swarm differs from it."""
         remarks = super().list_remarks()
-        if self._live.record.kind == "docker":  # Its gossip is its own.
-            remarks = [remark for remark in remarks if remark.code != "gossip-version"]
         running = self._live.record.engine_version
         if running and (
             note := describe_version_mismatch(self._simulation.scenario.cluster.engine, running)

@@ -38,6 +38,7 @@ from simswarm.files.strategy_file import read_strategy_file
 from simswarm.live.bind_mounts import list_node_directories
 from simswarm.live.docker_swarm.limits import NOT_OBSERVABLE, restrict_to_observable
 from simswarm.live.docker_swarm.world import DockerWorld
+from simswarm.live.hosts.plan import strip_package_revision
 from simswarm.live.options import LiveOptions
 from simswarm.live.outlooks import Outlooks
 from simswarm.live.results import DockerResultBuilder, LiveResultBuilder
@@ -404,9 +405,20 @@ def create_live_runner(
     allow_privileges: bool = False,
 ) -> RealTimeRunner:
     """Create the runner that matches the swarm's implementation: simswarm or Docker."""
+    cluster = follow_engine_of_hosts(scenario.cluster, world.record.engine_version)
+    scenario = scenario.model_copy(update={"cluster": cluster})
     if isinstance(world, DockerWorld):
         return DockerRunner(scenario, world, until=until, allow_privileges=allow_privileges)
     return LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+
+
+def follow_engine_of_hosts(cluster: Cluster, running: str) -> Cluster:
+    """Give a cluster that names no engine the version of the hosts, which is "" without hosts."""
+    if cluster.has_explicit_engine or not running:
+        return cluster
+    # The scenario's stacks and commands have already been read with the default client.
+    client = cluster.client or cluster.engine
+    return cluster.model_copy(update={"engine": strip_package_revision(running), "client": client})
 
 
 def _build_stopped_error(state: StateFolder, node: str) -> FailedPrecondition:
@@ -445,6 +457,11 @@ def take_over_live_swarm(
     if record.engine == "docker":
         cluster = cluster.model_copy(update={"gossip": True})
     found = [config.node for config in record.nodes]
+    cluster = follow_engine_of_hosts(cluster, record.engine_version)
+    running = strip_package_revision(record.engine_version)
+    if all(config.description.engine_version == running for config in found):
+        # `live up` can't choose a version. The result notes it if the scenario wants another.
+        cluster = cluster.model_copy(update={"engine": running})
     wanted = replace(cluster.strategy, function=None)
     is_other_code = record.strategy != build_strategy_file(cluster)
     if is_other_code or any(config.strategy != wanted for config in found):
@@ -496,6 +513,7 @@ def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
         FormationFailed, Unavailable: it does not come up.
     """
     begun = time.monotonic()
+    cluster = follow_engine_of_hosts(cluster, world.record.engine_version)
     runner = create_live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
     with add_host_fault_to_errors(world):
         SwarmBootstrap(runner.world, cluster, runner.state.committed).run(cluster.availability)

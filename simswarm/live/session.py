@@ -22,6 +22,7 @@ from simswarm.live.runner import (
     InterruptedRun,
     build_strategy_file,
     create_live_runner,
+    follow_engine_of_hosts,
     take_over_live_swarm,
 )
 from simswarm.live.story import run_and_tell
@@ -34,6 +35,7 @@ from simswarm.runner.bootstrap import build_joining_config, build_node_configs
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.cluster import Cluster
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
@@ -104,6 +106,8 @@ def _run_on_swarm(
         _require_same_machines(folder, options)
         world = take_over_live_swarm(folder, scenario.cluster, options)
         try:
+            if running := world.record.engine_version:
+                say(_describe_engine(scenario.cluster, running))
             prepare_containers(world, scenario, say)
             return run_on(world)
         finally:
@@ -174,16 +178,23 @@ def start_swarm(
         else:
             world.set_strategy_file(build_strategy_file(scenario.cluster))
         if world.fleet is not None:
-            running = world.start_engines()
-            note = describe_version_mismatch(scenario.cluster.engine, running)
-            say(note or f"the hosts run Docker Engine {running}")
+            say(_describe_engine(scenario.cluster, world.start_engines()))
         prepare_containers(world, scenario, say)
-        for config in build_node_configs(scenario.cluster):
+        cluster = follow_engine_of_hosts(scenario.cluster, world.record.engine_version)
+        for config in build_node_configs(cluster):
             world.add(config)
     except BaseException:
         world.close()
         raise
     return world
+
+
+def _describe_engine(cluster: Cluster, running: str) -> str:
+    """Name the version that the hosts run, and the scenario's if that is another."""
+    text = f"the hosts run Docker Engine {running}"
+    if not cluster.has_explicit_engine:
+        return f"{text}, so the swarm follows that version"
+    return describe_version_mismatch(cluster.engine, running) or text
 
 
 def plan_hosts(scenario: Scenario, options: LiveOptions) -> HostPlan:
@@ -206,7 +217,7 @@ def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, 
 
     plan = plan_hosts(scenario, options)
     start.check_engines(plan, say)
-    if "engine" not in scenario.cluster.model_fields_set:
+    if not scenario.cluster.has_explicit_engine:
         plan = start.select_available_debian_release(plan, say)
     record = folder.create("docker", plan, options.kind)
     plan = start.prepare_machines(record.label, plan, say)

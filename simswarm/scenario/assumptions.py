@@ -64,6 +64,8 @@ class Assumption(Value, frozen=True):
         match self.path:
             case ["cluster", "node", "cpus" | "memory"]:
                 return "node size"
+            case ["cluster", "engine"]:
+                return f"Docker Engine {self.value}"
             case ["missing_files"]:
                 return f"placeholders for the missing files {self.value}"
             case ["cluster", "nodes", *_]:

@@ -19,6 +19,7 @@ from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT
 from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, VERSION_COMMAND
 
 
 def cluster_assumptions(scenario: Scenario) -> tuple[Assumption, ...]:
@@ -46,6 +47,13 @@ def assumed_settings(scenario: Scenario) -> dict[str, Any]:
             data, assumption.key, Document(assumption.value, assumption.key).data
         )
     return data
+
+
+def list_engine_assumptions(scenario: Scenario) -> list[Assumption]:
+    """Return the default version of Docker Engine, unless the scenario sets one."""
+    if scenario.cluster.has_explicit_engine:
+        return []
+    return [Assumption("cluster.engine", DEFAULT_ENGINE, f"to see yours: {VERSION_COMMAND}")]
 
 
 def _uses_default(scenario: Scenario, key: str) -> bool:

@@ -22,6 +22,8 @@ from simswarm.live.hosts.plan import (
     describe_version_mismatch,
 )
 from simswarm.live.hosts.requirements import find_swarm_problems, find_system_problems
+from simswarm.live.runner import follow_engine_of_hosts
+from simswarm.scenario.model.cluster import Cluster, get_client_and_engine_versions
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.contexts import LOCAL_SOCKET
@@ -148,6 +150,16 @@ def test_the_engine_of_the_scenario_chooses_the_release() -> None:
     )
     assert "is 27, but" in describe_version_mismatch("27", "26.1.5+dfsg1")
     assert "28.5.2" in describe_version_mismatch("28.1", "28.5.2")
+
+
+@pytest.mark.parametrize(
+    ("settings", "running", "engine"),
+    [({}, "20.10.24+dfsg1", "20.10.24"), ({"engine": "29"}, "28.5.2", "29"), ({}, "", "29")],
+)
+def test_a_cluster_without_an_engine_follows_its_hosts(settings, running, engine) -> None:
+    cluster = follow_engine_of_hosts(Cluster.model_validate(settings), running)
+    assert get_client_and_engine_versions(cluster).name == "29"
+    assert cluster.engine == engine
 
 
 def test_hosts_are_distributed_and_published_only_across_machines() -> None:

@@ -127,7 +127,7 @@ def test_a_rejected_task_shows_the_error_and_its_replacement_the_cause(run):
     paths = TaskPaths(run.trace).paths.values()
     rejected, replacement = [path for path in paths if path.service == "gone"]
     (failed,) = [step for step in rejected.steps if step.status == "failed"]
-    assert failed.text.startswith("reported the state rejected: No such image")
+    assert failed.text.startswith("reported the state rejected: manifest for gone:1 not found")
     cause = f"to replace task {rejected.id[:12]}, because it ended in the state rejected"
     assert cause in describe(replacement, "orchestrator")
 

@@ -171,7 +171,7 @@ def test_a_cluster_can_begin_converged():
     stack = {"services": {"web": {"image": "web:1"}}}
     swarm = simswarm.Cluster(1, 0, stack=stack, begin="converged")
     assert (swarm.now, swarm.services["web"]["running"]) == (0, 1)
-    with pytest.raises(NotConverged, match="No such image"):
+    with pytest.raises(NotConverged, match="manifest unknown"):
         simswarm.Cluster(
             1, 0, stack=stack, begin="converged", images={"web:1": {"pull": "missing"}}
         )

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from simswarm.runner.faults.random_stream import RandomStream
 from tools.fuzz.services import Data
 
-ENGINES = (("28", 4), ("20.10", 2), ("23", 1), ("29", 1))
+ENGINES = (("29", 4), ("20.10", 2), ("23", 1), ("28", 1))
 """Versions of Docker with their relative frequency. Cluster volumes came with 23."""
 RAFT_CLOCKS: tuple[Data, ...] = (
     {"tick": "200ms", "election_tick": 5},

@@ -59,7 +59,7 @@ def scenario(case: Case, flows: tuple[Flow, ...]) -> JsonObject:
     common = {"to": "web", "balancer": "dns", "timeout": f"{flows[0].timeout}s"}
     return {
         "simswarm": 1,
-        "cluster": {"managers": 1, "workers": 2},
+        "cluster": {"managers": 1, "workers": 2, "engine": "20.10"},
         "images": {"web": image},
         "applications": {"web": {"takes": f"{flows[0].takes}s" if flows[0].takes else "10ms"}},
         "begin": "converged",

@@ -114,7 +114,7 @@ def scenario(case: Case) -> JsonObject:
     services = {"client": _service("manager"), "web": _service("worker")}
     return {
         "simswarm": 1,
-        "cluster": {"managers": 1, "workers": 1},
+        "cluster": {"managers": 1, "workers": 1, "engine": "20.10"},
         "images": {"nginx": {"pull": "0s", "listen": "0s"}},
         "begin": "converged",
         "stack": {"services": services, "networks": {"appnet": {}}},

@@ -47,7 +47,7 @@ class Api(NamedTuple):
     """A request's API version, and the range of API versions that the engine supports."""
 
     release: str
-    """The engine's full version, such as `28.5.2`."""
+    """The engine's full version, such as `29.8.2`."""
     oldest: int
     newest: int
     requested: int

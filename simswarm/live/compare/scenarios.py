@@ -18,6 +18,7 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.model.versions import DEFAULT_ENGINE
 
 _IGNORED_KEYS = (
     *("name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file"),
@@ -94,6 +95,9 @@ def _dump_comparable_settings(scenario: Scenario, images: Collection[str]) -> Js
     data = scenario.model_copy(update={"images": behaviours}).model_dump(exclude_none=True)
     for key in _TAKEN_FROM_THE_RUN:
         del data["cluster"][key]
+    # A run that follows the engine of its hosts names the default client.
+    if data["cluster"].get("client") == DEFAULT_ENGINE:
+        del data["cluster"]["client"]
     return {key: value for key, value in data.items() if key not in _IGNORED_KEYS}
 
 

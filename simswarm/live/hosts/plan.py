@@ -21,6 +21,11 @@ def choose_debian_release(engine: str) -> str:
     return "trixie" if major <= 27 else "forky"
 
 
+def strip_package_revision(engine: str) -> str:
+    """Return the release of an engine that Debian has packaged: 28.5.2 for `28.5.2+dfsg4`."""
+    return engine.partition("+")[0]
+
+
 def describe_version_mismatch(asked: str, running: str) -> str:
     """Return a note if the hosts' Docker version differs from `cluster.engine`, otherwise ""."""
     wanted: Version = version(asked) or OLDEST

@@ -47,10 +47,10 @@ class Quirk(Enum):
         "moby daemon/cluster/executor/container/controller.go (Start); moby/moby#35508",
     )
     SHARED_VIRTUAL_IP = (
-        "If two load balancers on a node share a virtual IP, as after a change of published "
-        "ports, only the first gets backends. If they share a port, only the last gets requests.",
-        "libnetwork service_linux.go (addLBBackend, configureFWMark); moby/moby#41364, fixed for "
-        "virtual IPs in Engine 29.7",
+        "Before Engine 29.7, if two load balancers on a node share a virtual IP, as after a change "
+        "of published ports, only the first gets backends. If they share a port, only the last "
+        "gets requests.",
+        "libnetwork service_linux.go (addLBBackend, configureFWMark); moby/moby#41364",
     )
     CHANGED_SERVICE_NAMES = (
         "A node takes a service's virtual IP and DNS names from the first task that it adds, but "

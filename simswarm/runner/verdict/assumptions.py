@@ -16,7 +16,7 @@ from simswarm.scenario.assumptions import (
     HEALTH_CHECK,
     Assumption,
 )
-from simswarm.scenario.cluster_assumptions import cluster_assumptions
+from simswarm.scenario.cluster_assumptions import cluster_assumptions, list_engine_assumptions
 from simswarm.scenario.grammar.durations import serialize_distribution
 from simswarm.scenario.loading.write import format_flow_style as one_line
 from simswarm.scenario.memory_usage import has_memory_usage
@@ -25,6 +25,7 @@ from simswarm.scenario.model.applications import TAKES, Application
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.programs.inference import InferenceResult, runs_applications
+from simswarm.scenario.programs.proxies import detect_proxy_program
 from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.values import Value
@@ -107,6 +108,8 @@ def collect_assumptions(
     scenario: Scenario, inferred: InferenceResult, usage: Usage
 ) -> list[Assumption]:
     """Return the values that a run had to assume because its scenario doesn't specify them."""
+    # Versions differ most in their gossip, and in the releases of proxies that they refuse.
+    depends_on_engine = scenario.traffic or any(map(detect_proxy_program, inferred.services))
     return [
         *_find_missing_files(scenario),
         *inferred.assumptions,
@@ -117,6 +120,7 @@ def collect_assumptions(
         *_find_data_assumptions(scenario),
         *_find_request_assumptions(inferred, usage),
         *cluster_assumptions(scenario),
+        *(list_engine_assumptions(scenario) if depends_on_engine else ()),
     ]
 
 

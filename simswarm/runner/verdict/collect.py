@@ -56,7 +56,6 @@ SOURCES: tuple[Callable[[RunFacts], Iterator[Remark]], ...] = (
     notes.report_event_problems,
     notes.report_limits_of_copy,
     notes.report_request_problems,
-    notes.report_newer_gossip,
     notes.report_early_passes,
     notes.report_split_brain,
     notes.report_lost_quorum,

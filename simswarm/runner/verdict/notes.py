@@ -15,7 +15,6 @@ from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
 from simswarm.swarm.model.objects import TaskState
-from simswarm.swarm.model.versions import is_at_least
 from simswarm.worlds.sim.driver import Host
 
 
@@ -45,17 +44,6 @@ def report_request_problems(run: RunFacts) -> Iterator[Remark]:
     """Yield the notes on requests that found no published port, or that went unmeasured."""
     for message in run.simulation.traffic.warnings():
         yield Remark("requests", "note", message)
-
-
-def report_newer_gossip(run: RunFacts) -> Iterator[Remark]:
-    """Yield a note if the run uses gossip with a later Engine than the one that is modelled."""
-    cluster = run.scenario.cluster
-    if cluster.gossip and is_at_least(cluster.engine, (29,)):
-        message = (
-            "gossip is modelled on Docker Engine 28; Engine 29 has fixed some of its bugs and has "
-            "others, so it can lose fewer or more DNS records and requests than this run"
-        )
-        yield Remark("gossip-version", "note", message)
 
 
 def report_early_passes(run: RunFacts) -> Iterator[Remark]:

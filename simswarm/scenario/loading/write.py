@@ -32,6 +32,8 @@ def format_locked_scenario(scenario: Scenario) -> str:
         # An explicit count would be mistaken for the user's choice when a sweep changes the stack.
         for role in {"managers", "workers"} - scenario.cluster.model_fields_set:
             del data["cluster"][role]
+    if not scenario.cluster.has_explicit_engine:
+        del data["cluster"]["engine"]  # It remains an assumption, and a live run may replace it.
     for name, image in scenario.images.items():
         for field in image.defaulted_timings:
             del data["images"][name][field]
@@ -48,6 +50,8 @@ def format_scenario(
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
     if "seed" in scenario.model_fields_set:
         data["seed"] = scenario.seed  # even the default, or `simswarm run` would try other seeds
+    if scenario.cluster.has_explicit_engine:
+        data.setdefault("cluster", {})["engine"] = scenario.cluster.engine  # even the default
     if (
         "cluster" not in data
         and not scenario.assumed

@@ -405,6 +405,11 @@ class Cluster(FrozenModel):
     log_drivers: ManyOrNone[Text] = ()
     """Logging plugins, such as `loki`, that are installed on all machines."""
 
+    @property
+    def has_explicit_engine(self) -> bool:
+        """True if `engine` is set, even to the default, and so is no assumption."""
+        return "engine" in self.model_fields_set
+
     @model_validator(mode="before")
     @classmethod
     def _count_named_machines(cls, data: object) -> object:

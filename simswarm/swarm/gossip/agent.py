@@ -145,6 +145,7 @@ class GossipAgent:
         tables: TableObserver,
         members: MemberObserver | None = None,
         tuning: Tuning = DOCKER,
+        remembers_failed_nodes: bool = False,
     ) -> None:
         """Create an agent that is the only member of its group.
 
@@ -158,6 +159,7 @@ class GossipAgent:
             tables: The observer of changes to the NetworkDB tables.
             members: An optional observer of the state changes of other members.
             tuning: The settings of the failure detector; Docker's by default.
+            remembers_failed_nodes: Hide the entries of a failed node instead of erasing them.
         """
         self.name = name
         self._address = address
@@ -165,7 +167,7 @@ class GossipAgent:
         self._entropy = entropy
         self._observer = members
         self.keys = KeyRing()
-        self.db = NetworkDB(name, address, tables)
+        self.db = NetworkDB(name, address, tables, remembers_failed_nodes=remembers_failed_nodes)
         self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
         self._sequence = 0
         self._probe: Probe | None = None

@@ -12,9 +12,9 @@ A task that is about to stop is disabled first: its names are removed, and its w
 
 These quirks of Docker 20.10 are reproduced:
 - A record that is already *disabled* when a node first receives it counts as enabled.
-- An alias resolves to the virtual IP only if the first task on the network had it.
+- An alias resolves to the virtual IP only if the first task on the network had it (until 29.5).
 - A service whose published ports change has two load balancers for a while. Only one of them can
-  have the virtual IP, so tasks with the new ports may get no requests (moby#41364).
+  have the virtual IP, so tasks with the new ports may get no requests (moby#41364, until 29.7).
 - A task that gets the address of a disabled one keeps its weight 0.
 
 Source: libnetwork agent.go (handleEpTableEvent), service_common.go, service_linux.go, network.go
@@ -83,6 +83,8 @@ class LoadBalancer:
     virtual_ip: str
     endpoints: dict[str, str] = field(default_factory=dict)
     """The backend IP addresses, keyed by endpoint id."""
+    aliases: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """The service's aliases according to each endpoint, if `counts_aliases` is set."""
     disabled: set[str] = field(default_factory=set)
     weights: dict[str, int] | None = None
     """The IPVS weight of each backend address, or None if the IPVS service doesn't exist."""
@@ -126,13 +128,23 @@ class ServiceDiscovery:
         ingress: The id of the ingress network.
     """
 
-    def __init__(self, ingress: str = "ingress") -> None:
+    def __init__(
+        self,
+        ingress: str = "ingress",
+        *,
+        counts_aliases: bool = False,
+        shares_virtual_ips: bool = False,
+    ) -> None:
         """Create empty tables.
 
         Args:
             ingress: The id of the network that carries traffic to published ports. This network has
                 no DNS records.
+            counts_aliases: Resolve an alias to the virtual IP for as long as any task has it.
+            shares_virtual_ips: Give a load balancer backends even if another has its virtual IP.
         """
+        self._counts_aliases = counts_aliases
+        self._shares_virtual_ips = shares_virtual_ips
         self.services: dict[ServiceKey, Binding] = {}
         self.virtual_ips: dict[tuple[str, str], None] = {}
         self.ingress = ingress
@@ -165,11 +177,13 @@ class ServiceDiscovery:
     def balancer_of(self, network: str, virtual_ip: str) -> LoadBalancer | None:
         """Return the load balancer of a virtual IP, or None if there is none with backends.
 
+        As with ports, the last one wins.
+
         Args:
             network: The id of the network.
             virtual_ip: A service's virtual IP on that network.
         """
-        for binding in self.services.values():
+        for binding in reversed(self.services.values()):
             balancer = binding.balancers.get(network)
             if balancer is not None and balancer.virtual_ip == virtual_ip and balancer.weights:
                 return balancer
@@ -250,6 +264,10 @@ class ServiceDiscovery:
             target = endpoint.virtual_ip or endpoint.address
             for name in service_names:
                 self._add_name(endpoint.network, name, target, endpoint.service_id)
+        if self._counts_aliases and balancer.virtual_ip:
+            balancer.aliases[endpoint.id] = endpoint.aliases
+            for alias in endpoint.aliases:
+                self._add_name(endpoint.network, alias, balancer.virtual_ip, endpoint.service_id)
 
     def disable(self, endpoint: Endpoint) -> None:
         """Remove a task's DNS records and set its weight to 0, because it is about to stop.
@@ -279,6 +297,7 @@ class ServiceDiscovery:
         if is_gone:
             del balancer.endpoints[endpoint.id]
             balancer.disabled.discard(endpoint.id)
+            self._release_aliases(balancer, endpoint)
         else:
             balancer.disabled.add(endpoint.id)
         is_last = not balancer.endpoints
@@ -303,7 +322,7 @@ class ServiceDiscovery:
             return
         if balancer.weights is None:
             key = (endpoint.network, balancer.virtual_ip)
-            if key in self.virtual_ips:
+            if key in self.virtual_ips and not self._shares_virtual_ips:
                 return  # Another load balancer of the same service has the address.
             self.virtual_ips[key] = None
             if endpoint.network == self.ingress:
@@ -359,6 +378,12 @@ class ServiceDiscovery:
             target = endpoint.virtual_ip or endpoint.address
             for name in service_names:
                 self._remove_name(endpoint.network, name, target, endpoint.service_id)
+
+    def _release_aliases(self, balancer: LoadBalancer, endpoint: Endpoint) -> None:
+        """Remove the aliases of a virtual IP that only this endpoint had."""
+        for alias in balancer.aliases.pop(endpoint.id, ()):
+            if not any(alias in others for others in balancer.aliases.values()):
+                self._remove_name(endpoint.network, alias, balancer.virtual_ip, endpoint.service_id)
 
     def _add_name(self, network: str, name: str, address: str, owner: str) -> None:
         if network != self.ingress:

@@ -12,11 +12,13 @@ Invariants:
     I1. A node changes an entry only for a message with a higher Lamport time.
     I2. It keeps entries only of networks that it has joined, apart from those that it created
         itself.
-    I3. When a node dies or leaves, its entries are erased. When it leaves a network, its entries
+    I3. When a node fails or leaves, its entries are erased. When it leaves a network, its entries
         there become tombstones.
+    I4. With `remembers_failed_nodes`, a failed node's entries are only *hidden*. They are updated
+        and passed on like others, but the observer regards them as deleted until the node returns.
 
 Source: libnetwork networkdb (as in Docker 20.10.24): networkdb.go, delegate.go, event_delegate.go,
-nodemgmt.go, cluster.go.
+nodemgmt.go, cluster.go; for I4, moby/moby#53142 (Docker 29.8).
 Membership is implemented in `memberlist.py`, the scheduling of gossip and syncs in `agent.py`, and
 the keys in `keyring.py`.
 """
@@ -89,7 +91,7 @@ class NetworkEvent(Value, frozen=True, tag=5):
 
 
 class TableEvent(Value, frozen=True, tag=6):
-    """A change to a table entry. `residual` is a tombstone's remaining lifetime in seconds."""
+    """A change to a table entry. `residual` is `Entry.remaining` in seconds."""
 
     change: Change
     owner: str
@@ -163,7 +165,7 @@ class Entry(Value, frozen=True):
     value: str
     is_deleted: bool = False
     remaining: Duration = 0
-    """The time until a tombstone is removed."""
+    """The time until a tombstone or a hidden entry is removed."""
 
 
 class TableObserver(Protocol):
@@ -199,27 +201,36 @@ class NetworkDB:
     Attributes:
         name: The name of the local node.
         nodes: All known nodes by name, including those that recently failed or left.
-        entries: All entries by `Key`, including tombstones.
+        entries: All entries by `Key`, including tombstones and hidden entries.
         network_clock: The Lamport clock for node and network events.
         table_clock: The Lamport clock for table events.
         node_queue: The node events that are waiting to be gossiped.
         network_queue: The network events that are waiting to be gossiped.
     """
 
-    def __init__(self, name: str, address: str, observer: TableObserver) -> None:
+    def __init__(
+        self,
+        name: str,
+        address: str,
+        observer: TableObserver,
+        *,
+        remembers_failed_nodes: bool = False,
+    ) -> None:
         """Create an empty database.
 
         Args:
             name: The local node's unique name.
             address: The local node's address.
             observer: The observer that is notified of changes to entries and nodes.
+            remembers_failed_nodes: Keep a failed node's attachments and entries for its return.
         """
         self.name = name
+        self._remembers_failed_nodes = remembers_failed_nodes
         self.nodes: dict[str, GossipNode] = {name: GossipNode(name, address)}
         self.attachments: dict[str, dict[str, Attachment]] = {}
         """The network memberships, by node name and then by network."""
         self.peers: dict[str, list[str]] = {}
-        """The names of the nodes that have joined each network, including this node."""
+        """The names of the active nodes that have joined each network, including this node."""
         self.entries: dict[Key, Entry] = {}
         self.network_clock = LamportClock()
         self.table_clock = LamportClock()
@@ -235,7 +246,7 @@ class NetworkDB:
         self.has_failed = False
         """True if any node in `nodes` is marked as failed."""
         self.needs_sweep = False
-        """True if there are tombstones, or nodes that have left a network."""
+        """True if there are tombstones, hidden entries, or nodes that have left a network."""
 
     def _count_nodes(self) -> None:
         states = [node.state for node in self.nodes.values()]
@@ -254,9 +265,7 @@ class NetworkDB:
         self._observer.on_node(address, is_up=True)
         node = self.nodes.get(name)
         if node is not None and node.state is not NodeState.ACTIVE:
-            node.state = NodeState.ACTIVE
-            node.remaining = 0
-            self._count_nodes()
+            self._reactivate_node(node)
             return
         if node is None and address not in self._addresses:
             self._addresses.add(address)
@@ -274,7 +283,7 @@ class NetworkDB:
         self._count_nodes()
 
     def on_member_down(self, name: str, address: str) -> None:
-        """Mark a node as failed, and remove its network attachments and entries.
+        """Mark a node as failed, and remove or hide its entries.
 
         Args:
             name: The name of the member that is dead or has left.
@@ -294,19 +303,43 @@ class NetworkDB:
         return None
 
     def _deactivate_node(self, node: GossipNode, state: NodeState) -> None:
-        """Remove the network attachments and table entries of a node that failed or left."""
+        """Take a node that failed or left out of its networks, and withdraw its entries."""
         if node.state is state:
             return
+        if state is NodeState.FAILED and self._remembers_failed_nodes:
+            self._hide_entries(node.name)
+        else:
+            self._forget_attachments_and_entries(node.name)
         node.state = state
         node.remaining = node.remaining or NODE_LIFE
         self._count_nodes()
-        for peers in self.peers.values():
-            if node.name in peers:
-                peers.remove(node.name)
-        self.attachments.pop(node.name, None)
+        for network in self.peers:
+            self._remove_peer(network, node.name)
+
+    def _forget_attachments_and_entries(self, owner: str) -> None:
+        self.attachments.pop(owner, None)
         for entry_key, entry in self._sorted_entries():
-            if entry.owner == node.name:
+            if entry.owner == owner:
                 self._drop_entry(entry_key, entry)
+
+    def _hide_entries(self, owner: str) -> None:
+        # A hidden entry must not outlive the tombstone with which its owner may have deleted it.
+        for entry_key, entry in self._list_live_entries(owner):
+            self.entries[entry_key] = replace(entry, remaining=TOMBSTONE_LIFE)
+            self.needs_sweep = True
+            self._observer.on_entry(_DELETE, entry_key, entry.value)
+
+    def _reactivate_node(self, node: GossipNode) -> None:
+        """Mark a node as active again, and restore whatever is remembered of it."""
+        node.state = NodeState.ACTIVE
+        node.remaining = 0
+        self._count_nodes()
+        for network, attachment in self.attachments.get(node.name, {}).items():
+            if not attachment.leaves:
+                self._add_peer(network, node.name)
+        for entry_key, entry in self._list_live_entries(node.name):
+            self.entries[entry_key] = replace(entry, remaining=0)
+            self._observer.on_entry(_CREATE, entry_key, entry.value)
 
     # ── received messages ────────────────────────────────────────────────────────────────────
 
@@ -377,7 +410,7 @@ class NetworkDB:
                 attachment.remaining = ATTACHMENT_LIFE
                 self._mark_entries_deleted(event.network, event.node)
                 self._remove_peer(event.network, event.node)
-            else:
+            elif not self._is_failed(event.node):
                 self._add_peer(event.network, event.node)
             return True
         node = self.nodes.get(event.node)
@@ -397,15 +430,17 @@ class NetworkDB:
         is_deleted = event.change is _DELETE
         if is_deleted and not is_known and not by_sync:
             return False  # The message may be older than a tombstone that was already removed.
-        self.needs_sweep = self.needs_sweep or is_deleted
+        is_hidden = self._is_failed(event.owner)
         remaining = event.residual * SECOND
-        if is_deleted and not remaining:
-            remaining = TOMBSTONE_LIFE
+        if is_deleted or is_hidden:
+            self.needs_sweep = True
+            remaining = remaining or TOMBSTONE_LIFE
         self.entries[entry_key] = Entry(event.owner, event.time, event.value, is_deleted, remaining)
         if is_deleted and not is_known:
             # Like libnetwork, don't rebroadcast a tombstone that is close to expiry.
             return mine.in_sync and remaining > TOMBSTONE_LIFE // 6
-        self._observer.on_entry(event.change, entry_key, event.value)
+        if not is_hidden:
+            self._observer.on_entry(event.change, entry_key, event.value)
         return mine.in_sync
 
     def on_bulk_sync(self, sync: BulkSync) -> BulkSync | None:
@@ -415,7 +450,7 @@ class NetworkDB:
             sync: The request or response that was received.
 
         Returns:
-            The response to send, or None if `sync` is a response or its sender isn't active.
+            The response to send, or None if `sync` is a response or `bulk_sync` refuses.
         """
         if sync.time:
             self.table_clock.witness(sync.time)
@@ -426,7 +461,9 @@ class NetworkDB:
     def bulk_sync(
         self, node: str, networks: Iterable[str] | None = None, *, is_reply: bool = False
     ) -> BulkSync | None:
-        """Return a bulk sync message for another node, or None if that node isn't active.
+        """Return a bulk sync message for another node, or None if that node is forgotten.
+
+        A node is forgotten if it has left, or if it has failed and failed nodes aren't remembered.
 
         Args:
             node: The name of the recipient.
@@ -435,7 +472,9 @@ class NetworkDB:
             is_reply: True if the message is a response, which the recipient doesn't respond to.
         """
         target = self.nodes.get(node)
-        if target is None or target.state is not NodeState.ACTIVE:
+        if target is None or target.state is NodeState.LEFT:
+            return None
+        if target.state is NodeState.FAILED and not self._remembers_failed_nodes:
             return None
         if networks is None:
             theirs = self.attachments.get(node, {})
@@ -596,10 +635,10 @@ class NetworkDB:
     # ── sweeps ───────────────────────────────────────────────────────────────────────────────
 
     def sweep(self) -> None:
-        """Remove expired tombstones and attachments. Call this every `SWEEP_PERIOD` (5 s)."""
+        """Remove the entries and attachments that have expired. Call this every `SWEEP_PERIOD`."""
         mine = self.attachments.get(self.name, {})
         for entry_key, entry in list(self.entries.items()):
-            if entry_key.network not in mine or not entry.is_deleted:
+            if entry_key.network not in mine or self._is_visible(entry):
                 continue
             if entry.remaining > SWEEP_PERIOD + SECOND:
                 self.entries[entry_key] = replace(entry, remaining=entry.remaining - SWEEP_PERIOD)
@@ -613,8 +652,7 @@ class NetworkDB:
                     attachment.remaining -= SWEEP_PERIOD
         for network in [network for network in self.table_queues if network not in mine]:
             del self.table_queues[network]
-        has_tombstones = any(entry.is_deleted for entry in self.entries.values())
-        self.needs_sweep = has_tombstones or any(
+        self.needs_sweep = not all(map(self._is_visible, self.entries.values())) or any(
             attachment.leaves
             for networks in self.attachments.values()
             for attachment in networks.values()
@@ -628,6 +666,7 @@ class NetworkDB:
             if node.remaining > NODE_SWEEP_PERIOD:
                 node.remaining -= NODE_SWEEP_PERIOD
             else:
+                self._forget_attachments_and_entries(node.name)
                 del self.nodes[node.name]
         self._count_nodes()
 
@@ -636,10 +675,24 @@ class NetworkDB:
     def _sorted_entries(self) -> Iterator[tuple[Key, Entry]]:
         return iter(sorted(self.entries.items()))
 
+    def _list_live_entries(self, owner: str) -> list[tuple[Key, Entry]]:
+        return [
+            (entry_key, entry)
+            for entry_key, entry in self._sorted_entries()
+            if entry.owner == owner and not entry.is_deleted
+        ]
+
+    def _is_failed(self, name: str) -> bool:
+        return self.has_failed and name in self.nodes and self.nodes[name].state is NodeState.FAILED
+
+    def _is_visible(self, entry: Entry) -> bool:
+        """Return True unless an entry is a tombstone or hidden."""
+        return not entry.is_deleted and not self._is_failed(entry.owner)
+
     def _drop_entry(self, entry_key: Key, entry: Entry) -> None:
         """Remove an entry without a tombstone."""
         del self.entries[entry_key]
-        if not entry.is_deleted:
+        if self._is_visible(entry):
             self._observer.on_entry(Change.DELETE, entry_key, entry.value)
 
     def _mark_entries_deleted(self, network: str, owner: str) -> None:
@@ -648,12 +701,13 @@ class NetworkDB:
         Another node's entries keep their Lamport time. As in Docker, an earlier create event is
         therefore ignored if that node rejoins and sends it again.
         """
-        for entry_key, entry in self._sorted_entries():
-            if entry_key.network != network or entry.owner != owner or entry.is_deleted:
+        for entry_key, entry in self._list_live_entries(owner):
+            if entry_key.network != network:
                 continue
             time = entry.time + 1 if owner == self.name else entry.time
             self.entries[entry_key] = Entry(owner, time, entry.value, True, TOMBSTONE_LIFE)
-            self._observer.on_entry(Change.DELETE, entry_key, entry.value)
+            if self._is_visible(entry):
+                self._observer.on_entry(Change.DELETE, entry_key, entry.value)
 
     def _add_peer(self, network: str, node: str) -> None:
         peers = self.peers.setdefault(network, [])

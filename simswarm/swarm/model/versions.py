@@ -18,12 +18,15 @@ from simswarm.swarm.base.values import Value
 Version = tuple[int, ...]
 OLDEST: Version = (20, 10)
 """The oldest Docker Engine version whose behavior was examined."""
-DEFAULT_ENGINE = "28"
+DEFAULT_ENGINE = "29"
+VERSION_COMMAND = "docker version -f '{{.Server.Version}}'"
+"""The command that shows users the version of their engine."""
 _RELEASES = (
     *("20.10.24", "23.0.18", "24.0.9", "25.0.17", "26.0.2", "26.1.5"),
     *("27.0.3", "27.1.2", "27.2.1", "27.3.1", "27.4.1", "27.5.1"),
     *("28.0.4", "28.1.1", "28.2.2", "28.3.3", "28.4.0", "28.5.2"),
     *("29.0.4", "29.1.5", "29.2.1", "29.3.1", "29.4.3", "29.5.3", "29.6.2", "29.7.2"),
+    "29.8.2",
 )
 """The last release tag of each series in moby/moby, oldest first; for 20.10, the recorded release.
 """
@@ -52,6 +55,9 @@ class Rules(Value, frozen=True):
     oom_score: bool = False
     ipv6_subnets_fail: bool = False
     pull_error_is_reported: bool = False
+    counts_aliases: bool = False
+    shares_virtual_ips: bool = False
+    remembers_failed_nodes: bool = False
 
 
 SINCE: Mapping[str, Version] = {
@@ -72,9 +78,12 @@ SINCE: Mapping[str, Version] = {
     "oom_score": (27, 0),  # moby daemon/cluster/convert/container.go at v27.0.1
     "ipv6_subnets_fail": (27, 0),  # moby's defaultipam/allocator.go at v27.0.1; seen on 28.5.2
     "interfaces_added_last": (28, 0),  # moby daemon/start_linux.go
+    "counts_aliases": (29, 5),  # moby/moby 1143f413f6
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "pull_error_is_reported": (29, 7),  # moby/moby#52698, moby/moby#53212
+    "shares_virtual_ips": (29, 7),  # moby/moby 187436faf2
     "check_ends_start_period": (29, 8),  # moby/moby#52317
+    "remembers_failed_nodes": (29, 8),  # moby/moby#53142
 }
 """The first Docker Engine version with each rule. `docs/model-card.md` describes the rules."""
 

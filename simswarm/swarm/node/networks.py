@@ -30,6 +30,7 @@ from simswarm.swarm.gossip.overlay import OverlayPeers, Peer
 from simswarm.swarm.gossip.timing import Tuning
 from simswarm.swarm.model.networks import OVERLAY, Attachment
 from simswarm.swarm.model.objects import GOSSIP_KEYS, NetworkKey, Node, Task
+from simswarm.swarm.model.versions import Rules
 
 NETWORKS_OWNER = "networks"
 _GOSSIP_TIMER = TimerKey(NETWORKS_OWNER, 0, "gossip")
@@ -65,8 +66,12 @@ _peer_decoder = msgspec.json.Decoder(PeerRow)
 class NodeNetworks:
     """One node's gossip agent, and the DNS and overlay tables that are derived from gossip."""
 
-    def __init__(self, address: Address, out: Outbox, entropy: Entropy, tuning: Tuning) -> None:
-        self.discovery = ServiceDiscovery()
+    def __init__(
+        self, address: Address, out: Outbox, entropy: Entropy, tuning: Tuning, rules: Rules
+    ) -> None:
+        self.discovery = ServiceDiscovery(
+            counts_aliases=rules.counts_aliases, shares_virtual_ips=rules.shares_virtual_ips
+        )
         self.overlays: dict[str, OverlayPeers] = {}
         """The overlay forwarding tables, by network id."""
         self.attachments: tuple[Attachment, ...] | None = None
@@ -94,6 +99,7 @@ class NodeNetworks:
             tables=self,
             members=self,
             tuning=tuning,
+            remembers_failed_nodes=rules.remembers_failed_nodes,
         )
         self._balancers: dict[str, str] = {}
         """By network: the address of this node's load balancer there."""

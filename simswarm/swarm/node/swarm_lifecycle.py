@@ -34,6 +34,7 @@ from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig, RaftMemberConfig, RaftSettings
 from simswarm.swarm.model.objects import Cluster, Issuance, NodeDescription, TLSInfo
 from simswarm.swarm.model.specs import NodeRole
+from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.node import refusals
 from simswarm.swarm.node.contacts import CONTACTS_FILE, Contacts, load_contacts, with_managers
 from simswarm.swarm.node.credentials import (
@@ -266,7 +267,8 @@ class SwarmLifecycle:
         if self.config.gossip:
             entropy = self._fork_new_stream("networks")
             tuning = DOCKER if self.config.lifeguard else WITHOUT_LIFEGUARD
-            self.networks = NodeNetworks(self.config.address, self._out, entropy, tuning)
+            rules = get_version_rules(self.config.description.engine_version)
+            self.networks = NodeNetworks(self.config.address, self._out, entropy, tuning, rules)
         self.idle = None
         self._disk = {}
         self.agent.set_local_subnets(self._local_subnets)

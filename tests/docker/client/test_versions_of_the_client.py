@@ -66,13 +66,3 @@ def test_every_update_sorts_the_mounts():
 
 def test_a_missing_env_file_is_named_before_another_mistake():
     assert "nosuch: no such file" in said("service create --env-file nosuch --mode x web:1")
-
-
-@pytest.mark.parametrize(
-    ("engine", "gossip", "is_said"), [("29", True, True), ("29", False, False), ("28", True, False)]
-)
-def test_a_run_says_that_the_gossip_of_29_is_that_of_28(engine, gossip, is_said):
-    swarm = simswarm.Cluster(1, 0, engine=engine, gossip=gossip)
-    assert (
-        "gossip-version" in [remark.code for remark in swarm._runner.results.list_remarks()]
-    ) == is_said

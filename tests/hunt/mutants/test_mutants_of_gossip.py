@@ -40,8 +40,11 @@ events:
   - {at: 4500ms, pause: w1, for: 4s}
 until: 12s
 """
-SCENARIOS = {"Q01": MISSED_REFUTATION}
-"""For the bugs that need a rare situation."""
+SCENARIOS = {
+    "Q01": MISSED_REFUTATION,
+    "Q10": CHANGING_NETWORKS.replace("workers: 4", 'workers: 4, engine: "28"'),
+}
+"""For the bugs that need a rare situation, or an engine that forgets failed nodes."""
 
 
 @pytest.fixture

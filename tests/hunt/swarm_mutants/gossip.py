@@ -14,7 +14,7 @@ from simswarm.hunt.mutants.patch import bug
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipAgent
 from simswarm.swarm.gossip.memberlist import Alive, Dead, MemberList, Suspect
-from simswarm.swarm.gossip.networkdb import NetworkDB, NetworkEvent, TableEvent
+from simswarm.swarm.gossip.networkdb import GossipNode, NetworkDB, NetworkEvent, TableEvent
 
 MEMBERS, DB = "swarm.gossip.memberlist.MemberList", "swarm.gossip.networkdb.NetworkDB"
 GITHUB = "https://github.com"
@@ -172,3 +172,39 @@ bug(
     changes="swarm.gossip.broadcasts.compute_retransmit_limit",
     rule="SWIM 4.1",
 )(lambda *_: 100)
+
+
+bug(
+    "Q17",
+    "the tasks of a failed node stay in use",
+    caught_by=(rules.HIDDEN,),
+    changes=f"{DB}._hide_entries",
+    rule="names and routes go away when their node fails",
+    report=f"{GITHUB}/moby/moby/pull/53142",
+)(lambda *_: None)
+
+
+@bug(
+    "Q18",
+    "the entries of a failed node are erased, as before Engine 29.8",
+    caught_by=(rules.HIDDEN,),
+    changes=f"{DB}._hide_entries",
+    rule="a failed node's entries are kept",
+    report=f"{GITHUB}/moby/moby/pull/53142",
+)
+def _erase_entries(original: Any, db: NetworkDB, owner: str) -> None:
+    db._forget_attachments_and_entries(owner)
+
+
+@bug(
+    "Q19",
+    "the hidden entries of a node that returns don't take effect",
+    caught_by=(rules.HIDDEN,),
+    changes=f"{DB}._reactivate_node",
+    rule="a node's entries take effect as soon as it is back",
+    report=f"{GITHUB}/moby/moby/pull/53142",
+)
+def _restore_no_entries(original: Any, db: NetworkDB, node: GossipNode) -> None:
+    entries, db.entries = db.entries, {}
+    original(db, node)
+    db.entries = entries

@@ -92,7 +92,7 @@ def test_an_unpinned_service_pulls_at_each_start_unless_the_registry_is_down():
 
 
 def test_during_an_outage_only_nodes_that_have_the_image_start_it():
-    swarm = started("--host w1 pull web:1", workers=2)
+    swarm = started("--host w1 pull web:1", workers=2, engine="28")
     swarm.act(registry={"down": True})
     swarm.docker("service create --name web --mode global web:1")
     swarm.advance("3s")
@@ -121,7 +121,8 @@ expect:
   - {always: "services.web.last_error == 'No such image: web:1'", during: 30s..40s}
   - {at_end: "services.web.running == 1 && services.web.digest == ''"}
 """,
-        )
+        ),
+        set={"cluster.engine": "28"},
     )
     assert run.result["verdict"] == "pass", run.result["expectations"]
 
@@ -129,7 +130,7 @@ expect:
 def test_a_push_keeps_the_settings_of_its_tag_but_not_its_faults():
     images = {"web:1": {"pull": "missing", "exit": {"after": "1s", "code": 1}, "start": "20s"}}
     swarm = started("service create --name web web:1", images=images)
-    assert "No such image" in tasks(swarm)
+    assert "manifest unknown" in tasks(swarm)
     swarm.act(push={"web:1": {}})
     swarm.advance("15s")
     assert "0/1" in swarm.docker("service ls")
@@ -146,7 +147,7 @@ def test_an_image_event_reaches_pushed_versions_too():
 
 
 def test_a_pruned_image_has_to_be_pulled_again():
-    swarm = started("service create --name web web:1")
+    swarm = started("service create --name web web:1", engine="28")
     assert "deleted" not in swarm.docker("image prune --all")
     with pytest.raises(simswarm.CommandFailed, match=r"must force\) - container \w{12} is using"):
         swarm.docker(f"rmi {image(swarm)}")

@@ -25,6 +25,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.networkdb import Entry, Key
 from simswarm.swarm.model.networks import OVERLAY, Attachment
 from simswarm.swarm.model.objects import Node, Task, TaskState
+from simswarm.swarm.model.versions import Rules, get_version_rules
 from simswarm.swarm.node.networks import INGRESS, PEERS, NodeNetworks, PeerRow
 from simswarm.swarm.store import Change, Updated
 from tests.oracles.base import RunContext
@@ -59,10 +60,10 @@ class _TableHistory:
     left: set[str] = field(default_factory=set)
     """The names of the networks that the node has left."""
 
-    def add(self, balancer: _ServiceLoadBalancer, task: str, address: str) -> None:
+    def add(self, balancer: _ServiceLoadBalancer, task: str, address: str, rules: Rules) -> None:
         if balancer not in self.addresses:
             for other in self.addresses:
-                for subject, quirk in _find_conflicts(balancer, other):
+                for subject, quirk in _find_conflicts(balancer, other, rules):
                     self.conflicts[balancer.network, subject] = quirk
         known = self.addresses.setdefault(balancer, {})
         if task not in known and address in known.values():
@@ -92,7 +93,7 @@ class _TableHistory:
 
 
 def _find_conflicts(
-    first: _ServiceLoadBalancer, second: _ServiceLoadBalancer
+    first: _ServiceLoadBalancer, second: _ServiceLoadBalancer, rules: Rules
 ) -> Iterator[tuple[str, Quirk]]:
     """Yield the routing entries that Docker corrupts if one node has both load balancers.
 
@@ -106,10 +107,12 @@ def _find_conflicts(
         for subject in (first.virtual_ip, second.virtual_ip, *ports, *first.names, *second.names):
             yield subject, Quirk.CHANGED_SERVICE_NAMES
     elif is_same_service and first.ports == second.ports:
-        for name in sorted(set(first.names) ^ set(second.names)):
+        for name in () if rules.counts_aliases else sorted(set(first.names) ^ set(second.names)):
             yield name, Quirk.CHANGED_SERVICE_NAMES
     elif first.virtual_ip and first.virtual_ip == second.virtual_ip:
-        for subject in (first.virtual_ip, *ports):
+        # Even if they may share the address, the first one to go away removes it.
+        shared = [port for port in first.ports if port in second.ports]
+        for subject in (first.virtual_ip, *(shared if rules.shares_virtual_ips else ports)):
             yield subject, Quirk.SHARED_VIRTUAL_IP
     else:
         for port in first.ports:
@@ -199,7 +202,8 @@ class ExpectedTables:
             case "leave":
                 history.left.add(record.get("network"))
             case "add" if balancer := self._build_balancer(task, record.get("network")):
-                history.add(balancer, task, record.get("address"))
+                rules = get_version_rules(self._run.view.versions.engine_name)
+                history.add(balancer, task, record.get("address"), rules)
                 if (record.node, task) in self._run.view.truth.containers:
                     self._record_revoked_addresses_in_use(
                         record.node, tables, self.tasks[task].node_id

@@ -61,6 +61,7 @@ def test_the_result_lists_the_assumptions_that_the_scenario_does_not_state(updat
         "applications.web.capacity=null (no limit)",
         "traffic.0.balancer={check: 2s, failures: 3}",
         "traffic.phones.balancer={check: 2s, failures: 3}",
+        "cluster.engine=29 (to see yours: docker version -f '{{.Server.Version}}')",
     ]
 
 

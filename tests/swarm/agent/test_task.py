@@ -226,12 +226,16 @@ def test_cause_of_an_exit_is_reported():
     assert shop.status.error == "task: non-zero exit (137): OOM"
 
 
-def test_agt08_missing_image_rejects_the_task_with_docker_text():
+@pytest.mark.parametrize(
+    ("engine", "error"), [("28", "No such image: web:1"), ("29", "manifest unknown")]
+)
+def test_agt08_missing_image_rejects_the_task_with_docker_text(engine, error):
     shop = Shop()
+    shop.node = NodeDescription("w1", engine_version=engine)
     shop.answer(Failed("manifest unknown", missing=True))
     shop.answer(Failed("whatever", missing=True))
     assert (shop.status.state, shop.status.message) == (S.REJECTED, "preparing")
-    assert shop.status.error == "No such image: web:1"
+    assert shop.status.error == error
     assert shop.asks is None
 
 

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.discovery import Endpoint, IngressPort, ServiceDiscovery
 
 
@@ -26,3 +31,39 @@ def test_the_later_of_two_services_with_one_port_gets_its_requests():
     assert discovery.balancer_of_port(8080).servers == [new.address]
     discovery.remove(new)
     assert discovery.balancer_of_port(8080).servers == [old.address]
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_changed_port_opens_only_if_load_balancers_may_share_their_virtual_ip(is_shared):
+    old = task_of("web", "10.0.0.5", "10.0.0.2")
+    new = replace(old, id="web.2", address="10.0.0.6", ports=(IngressPort(9090, 80),))
+    discovery = ServiceDiscovery(shares_virtual_ips=is_shared)
+    discovery.add(old)
+    discovery.add(new)
+    discovery.remove(old)
+    assert discovery.open_ports == ([*new.ports] if is_shared else [])
+    assert (discovery.balancer_of_port(9090) is not None) == is_shared
+
+
+@given(
+    aliases=st.lists(st.frozensets(st.sampled_from("abc")), min_size=3, max_size=3),
+    steps=st.lists(st.tuples(st.sampled_from(["add", "disable", "remove"]), st.integers(0, 2))),
+)
+def test_a_counted_alias_resolves_exactly_while_a_task_has_it(aliases, steps):
+    discovery = ServiceDiscovery(counts_aliases=True)
+    present = set()
+    for action, number in steps:
+        task = replace(
+            task_of("web", f"10.0.1.{number + 5}", "10.0.1.2"),
+            id=f"web.{number}",
+            network="front",
+            ports=(),
+            aliases=tuple(sorted(aliases[number])),
+        )
+        getattr(discovery, action)(task)
+        if action == "add":
+            present.add(number)
+        elif action == "remove":
+            present.discard(number)
+        resolved = {alias for alias in "abc" if discovery.resolve("front", alias) == ["10.0.1.2"]}
+        assert resolved == {alias for other in present for alias in aliases[other]}

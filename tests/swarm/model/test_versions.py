@@ -28,7 +28,7 @@ def test_a_series_means_its_last_release() -> None:
         "28.3.3",
         "28.3.1",
         "30.0.0",
-        "28.5.2",
+        "29.8.2",
     ]
 
 

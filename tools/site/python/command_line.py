@@ -41,7 +41,7 @@ _LIMIT = "not available in the browser: {}; install simswarm to use it"
 
 
 class CommandResult(NamedTuple):
-    """What a call of `simswarm` has produced."""
+    """The exit status and the output of a call of `simswarm`."""
 
     status: int
     output: str = ""

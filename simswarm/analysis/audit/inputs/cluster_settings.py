@@ -28,6 +28,8 @@ def dump_explicit_settings(scenario: Scenario, keys: Collection[str]) -> JsonObj
         del data["x-assumed"]
     # Without the key, the loader would enlarge a known cluster that equals the default.
     data.setdefault("cluster", {})
+    if scenario.cluster.has_explicit_engine:
+        data["cluster"]["engine"] = scenario.cluster.engine
     return data
 
 
