@@ -22,12 +22,11 @@ from simswarm.files.userfiles import (
     write_file,
 )
 from simswarm.quoting import format_command, format_path, quote
-from simswarm.swarm.model.versions import DEFAULT_ENGINE, VERSION_COMMAND
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
 EXAMPLE = {
-    SCENARIO: f"""\
+    SCENARIO: b"""\
 simswarm: 1
 name: my-swarm
 title: A worker loses power
@@ -35,12 +34,12 @@ stack: ./stack.yml
 cluster:
   managers: 3
   workers: 3
-  engine: "{DEFAULT_ENGINE}"  # to see yours: {VERSION_COMMAND}
+  engine: "29"  # to see yours: docker version -f '{{.Server.Version}}'
 events:
-- {{id: outage, at: 30s, crash: w1}}
+- {id: outage, at: 30s, crash: w1}
 expect:
-- converged: {{after: outage, within: 60s}}
-""".encode(),
+- converged: {after: outage, within: 60s}
+""",
     "stack.yml": b"""\
 version: "3.9"
 services:

@@ -188,13 +188,16 @@ def test_a_planted_bug_is_found(monkeypatch, name):
     assert words in "".join(messages[:1])
 
 
-def update(options):
-    return swarm(15, f"{{at: 3s, docker: 'service update --detach {options} web'}}")
+def update(options, engine):
+    command = f"{{at: 3s, docker: 'service update --detach {options} web'}}"
+    return swarm(15, command, cluster=f"workers: 1, engine: '{engine}'")
 
 
+CHANGED_PORT = "--publish-rm 80 --publish-add 9090:80"
+CHANGED_ALIAS = "--network-rm front --network-add name=front,alias=store"
 QUIRKS = {
-    "shared virtual ip": update("--publish-rm 80 --publish-add 9090:80"),
-    "changed service names": update("--network-rm front --network-add name=front,alias=store"),
+    "shared virtual ip": update(CHANGED_PORT, "29.6"),
+    "changed service names": update(CHANGED_ALIAS, "29.4"),
     "old balancer address": swarm(
         12,
         "{at: 1s, label: {w1: {disk: ssd}}}",
@@ -219,6 +222,13 @@ QUIRKS = {
 def test_a_quirk_of_docker_is_exempt_by_name(monkeypatch, quirk):
     messages, outcome = run(monkeypatch, QUIRKS[quirk], GROUP, TABLES, REQUESTS, limit=120)
     assert (messages, outcome["quirks"]) == ([], [quirk])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("options", "engine"), [(CHANGED_ALIAS, "29.5"), (CHANGED_PORT, "29.7")])
+def test_a_quirk_needs_no_exemption_once_it_is_mended(monkeypatch, options, engine):
+    messages, outcome = run(monkeypatch, update(options, engine), GROUP, TABLES, REQUESTS)
+    assert (messages, outcome["quirks"]) == ([], [])
 
 
 @pytest.mark.slow

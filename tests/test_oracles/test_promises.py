@@ -280,6 +280,7 @@ def test_a_rejected_task_may_be_written_again_in_each_session_of_its_node():
     """The agent reports the time of the first rejection, and the enforcer that of the last one."""
     too_large = 'mode: global, resources: {reservations: {cpus: "99"}}, restart_policy: {delay: 1m}'
     crashes = (f"{{at: {at}s, crash: w1, for: 200ms}}" for at in range(1, 38, 9))
-    run = run_checked(swarm(too_large, *crashes, cluster="node: {boot: 0s}", until=39))
+    cluster = "node: {boot: 0s}, engine: '28'"
+    run = run_checked(swarm(too_large, *crashes, cluster=cluster, until=39))
     assert violations(run, WORK) == ""
     assert "task is rejected again" in run.result["outcome"]["quirks"]

@@ -344,7 +344,10 @@ class ServiceDiscovery:
         if is_last:
             balancer.weights = None
             # Like Docker, release the virtual IP and ports even if another load balancer owns them.
-            self.virtual_ips.pop((endpoint.network, balancer.virtual_ip), None)
+            # Published ports work without their virtual IP, so that loss doesn't count if shared.
+            is_shared_port = self._shares_virtual_ips and endpoint.network == self.ingress
+            if not (is_shared_port and self.balancer_of(self.ingress, balancer.virtual_ip)):
+                self.virtual_ips.pop((endpoint.network, balancer.virtual_ip), None)
             if endpoint.network == self.ingress:
                 for port in endpoint.ports:
                     if port in self._open:
@@ -382,7 +385,9 @@ class ServiceDiscovery:
     def _release_aliases(self, balancer: LoadBalancer, endpoint: Endpoint) -> None:
         """Remove the aliases of a virtual IP that only this endpoint had."""
         for alias in balancer.aliases.pop(endpoint.id, ()):
-            if not any(alias in others for others in balancer.aliases.values()):
+            # In a stack without a name, each service has its own name as an alias.
+            in_use = [(endpoint.service,), *balancer.aliases.values()]
+            if not any(alias in names for names in in_use):
                 self._remove_name(endpoint.network, alias, balancer.virtual_ip, endpoint.service_id)
 
     def _add_name(self, network: str, name: str, address: str, owner: str) -> None:

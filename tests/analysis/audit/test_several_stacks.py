@@ -111,7 +111,7 @@ def test_each_stack_reads_the_files_in_its_own_directory():
 @pytest.mark.parametrize(("network", "name"), [({}, "edge_public"), ({"name": "lb"}, "lb")])
 def test_traefik_routes_to_another_stack_on_a_network_that_its_stack_creates(network, name):
     traefik = {
-        "image": "traefik:v3.1",
+        "image": "traefik:v3.7",
         "command": ["--providers.swarm"],
         "ports": ["80:80"],
         "volumes": ["/var/run/docker.sock:/var/run/docker.sock"],

@@ -11,7 +11,7 @@ JOB = "--mode replicated-job --max-concurrent 1 --reserve-cpu 1 report:1"
 def run_job(replicas: int, later: str = "") -> simswarm.Run:
     return simswarm.run(f"""
 simswarm: 1
-cluster: {{managers: 1, workers: 0, node: {{cpus: 2}}}}
+cluster: {{managers: 1, workers: 0, engine: "28", node: {{cpus: 2}}}}
 images: {{"report:1": {{job: 2s}}}}
 events:
   - {{at: 1s, docker: service create --name report --replicas {replicas} {JOB}}}

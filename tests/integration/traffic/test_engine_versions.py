@@ -11,6 +11,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_scenario
+from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from tools.short_partitions import LATE_SECONDS, read_delays, simulate_delay
 
 ASSUMED = "cluster.engine=29 (to see yours: docker version -f '{{.Server.Version}}')"
@@ -104,5 +105,5 @@ def test_init_writes_the_version_and_how_to_find_it(has_stack, tmp_path, monkeyp
         Path("stack.yml").write_text("services: {web: {image: 'web:1'}}")
     assert run(["init"]) == 0
     text = Path("scenario.yaml").read_text()
-    assert yaml.safe_load(text)["cluster"]["engine"] == "29"
+    assert yaml.safe_load(text)["cluster"]["engine"] == DEFAULT_ENGINE
     assert "docker version -f '{{.Server.Version}}'" in text

@@ -127,6 +127,7 @@ def test_requests_and_warnings_follow_the_providers_rules(
 ) -> None:
     proxy, backend, failures, codes = CASES[case]
     data = build(proxy, backend)
+    data["cluster"] |= {"engine": "28"}  # 29 refuses the older releases of Traefik
     assert (measure(load(data)), list_codes(check(data, tmp_path, capsys))) == (failures, codes)
 
 

@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:2581fb2376a608cd12a8e9fb98ad7ed96f543bcf1cf1f4245a58cf8afa7a9d18"
+DIGEST = "sha256:dd9f16b01b3a91cf64828546bfc74eea5f6ee1600514b2af6babcb6b7922b2ff"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1

@@ -114,7 +114,8 @@ def test_a_private_network_is_doubtful_if_traefik_is_not_audited(tmp_path, netwo
 )
 def test_the_lbswarm_label_suits_the_version_and_the_other_labels(tmp_path, tag, labels, group):
     service = api(deploy={"replicas": 2, "labels": ROUTE | labels})
-    setup = set_up(tmp_path, {"proxy": traefik(image=f"traefik:{tag}"), "web": service})
+    services = {"proxy": traefik(image=f"traefik:{tag}"), "web": service}
+    setup = set_up(tmp_path, services, cluster={"engine": "28"})  # 29 refuses these releases
     proposal = propose_release_fix(setup, setup.profiles["web"], is_broken=False)
     assert ("deploy", "labels", f"traefik.{group}.lbswarm") in proposal.suggestion.keys
 

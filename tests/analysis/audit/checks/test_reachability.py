@@ -35,7 +35,7 @@ def api(environment=None, **keys):
 
 def traefik(*flags, **keys):
     return {
-        "image": "traefik:v3.3",
+        "image": "traefik:v3.7",
         "command": ["--providers.swarm", *flags],
         "ports": ["80:80"],
         "volumes": [SOCKET],

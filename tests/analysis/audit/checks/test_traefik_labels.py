@@ -69,6 +69,8 @@ def test_routes_that_fail_for_different_reasons_have_different_causes(tmp_path):
 def test_the_advice_says_that_an_older_traefik_ignores_the_swarm_label(tmp_path):
     service = web("front", "back", labels=ROUTE | {"traefik.swarm.network": "front"})
     proxy = traefik() | {"image": "traefik:v3.1"}
-    (probe,) = list_probes(set_up(tmp_path, {"proxy": proxy, "web": service}))
+    (probe,) = list_probes(
+        set_up(tmp_path, {"proxy": proxy, "web": service}, cluster={"engine": "28"})
+    )
     assert probe.fix_description.startswith("set traefik.docker.network=")
     assert probe.fix_description.endswith("reads traefik.swarm.network only from version 3.2.2")
