@@ -260,7 +260,8 @@ class Session:
         rate = self.speed * SECOND
         due = self._anchor[1] + int((real - self._anchor[0]) * rate)
         if not -MILLISECOND <= due - self.now <= LAG_LIMIT_SECONDS * rate:
-            due = self.now
+            # Keep one turn of a lag, or the clock would stand still while every turn is late.
+            due = self.now + (int(TURN_SECONDS * rate) if due > self.now else 0)
             self._anchor = (real, due)
         return due
 

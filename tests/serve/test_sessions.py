@@ -5,7 +5,9 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -190,6 +192,17 @@ def test_a_simulation_that_is_behind_lets_a_request_finish_between_two_turns(mon
         monkeypatch.setattr(session, "_run_time_slice", lambda: turns.append(1) or True)
         asyncio.run(answer(session))
     assert len(turns) == 1
+
+
+def test_the_clock_advances_even_if_every_turn_exceeds_the_lag_limit(monkeypatch):
+    with closing(Session(load_scenario("simswarm: 1\ncluster: {managers: 1}"), 1)) as session:
+        real_times = count(time.monotonic() + 60, 60)
+        slow_host = SimpleNamespace(monotonic=lambda: next(real_times))
+        monkeypatch.setattr("simswarm.serve.session.time", slow_host)
+        for _ in range(3):
+            before = session.now
+            session._run_time_slice()
+            assert before < session.now < before + SECOND
 
 
 def test_a_session_with_random_faults_replays():

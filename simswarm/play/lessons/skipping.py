@@ -52,4 +52,5 @@ async def play_until_paused(playground: Playground) -> None:
     """Run the clock as fast as possible, until the lesson or the student pauses it."""
     playground.session.set_speed(MAX_SPEED_FACTOR)
     while playground.session.speed != MANUAL:
-        await asyncio.sleep(TURN_SECONDS / 10)
+        # Pyodide doesn't wait for 2 ms or less, and a busy loop would starve the clock's timer.
+        await asyncio.sleep(TURN_SECONDS)
