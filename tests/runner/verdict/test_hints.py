@@ -121,18 +121,19 @@ def test_a_failure_with_another_cause_or_remedy_gets_no_hint(api, expectation, e
 
 
 AUDIT = "For a tested fix, run: simswarm audit"
+PIN = "Pin api with a placement constraint."
 ADD_VOLUME = "Give api a named volume at /var/lib/postgresql/data."
 
 
 @pytest.mark.parametrize(
     ("api", "advice"),
     [
-        (POSTGRES | VOLUME, AUDIT),
+        (POSTGRES | VOLUME, f"{PIN} {AUDIT}"),
         (POSTGRES, f"{ADD_VOLUME} {AUDIT}"),
         (POSTGRES | {"volumes": ["/var/lib/postgresql/data"]}, f"{ADD_VOLUME} {AUDIT}"),
     ],
 )
-def test_data_that_was_left_behind_needs_a_volume_and_an_audit(api, advice):
+def test_data_that_was_left_behind_needs_a_volume_or_a_constraint(api, advice):
     hints = run_for_hints(build_scenario(api, DATA_KEPT))
     assert hints == {"pin-data": f"The data of api was left behind. {advice} STACK"}
 
@@ -234,5 +235,5 @@ def test_the_hints_follow_the_verdicts_and_name_the_line_of_the_limit(
     assert run_command(["run", "s.yaml"]) == 1
     place = f"at s.yaml:{len(text.splitlines())}"
     data, outage = capsys.readouterr().out.partition(f"{place}\n")[2].splitlines()[:2]
-    assert data == f"  hint  The data of api was left behind. {AUDIT} s.yaml"
+    assert data == f"  hint  The data of api was left behind. {PIN} {AUDIT} s.yaml"
     assert outage.endswith(f"raise the limit {place}.")
