@@ -226,7 +226,7 @@ def test_a_quirk_of_docker_is_exempt_by_name(monkeypatch, quirk):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("options", "engine"), [(CHANGED_ALIAS, "29.5"), (CHANGED_PORT, "29.7")])
-def test_a_quirk_needs_no_exemption_once_it_is_mended(monkeypatch, options, engine):
+def test_a_quirk_needs_no_exemption_once_it_is_fixed(monkeypatch, options, engine):
     messages, outcome = run(monkeypatch, update(options, engine), GROUP, TABLES, REQUESTS)
     assert (messages, outcome["quirks"]) == ([], [])
 
