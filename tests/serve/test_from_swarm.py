@@ -167,3 +167,19 @@ one_shot: [migrate]""")
     copy_served_swarm(tmp_path, monkeypatch)
     expect = [{"converged": {"within": "30s"}}]
     assert simswarm.run(tmp_path / "scenario.yaml", set={"expect": expect}).verdict == "pass"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ["28", "29"])
+def test_a_new_image_repairs_a_copied_service_whose_image_is_missing(engine, tmp_path, monkeypatch):
+    (tmp_path / "real.yaml").write_text(f"""simswarm: 1
+cluster: {{managers: 1, workers: 0, engine: "{engine}"}}
+images: {{"app:1": {{pull: missing}}}}
+events: [{{at: 0s, docker: "service create -d --name web app:1"}}]""")
+    copy_served_swarm(tmp_path, monkeypatch)
+    repair = {
+        "events": [{"at": "1s", "update": {"service": "web", "image": "app:2"}}],
+        "expect": [{"at_end": "services.web.running == 1"}],
+        "until": "30s",
+    }
+    assert simswarm.run(tmp_path / "scenario.yaml", set=repair).verdict == "pass"

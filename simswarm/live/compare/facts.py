@@ -37,6 +37,7 @@ from simswarm.live.compare.history import (
 )
 from simswarm.live.compare.phases import Phase
 from simswarm.live.compare.tolerances import POLL
+from simswarm.live.task_errors import is_missing_image_error
 
 Kind = Literal["count", "words", "order", "timer", "work"]
 Value = float | str
@@ -215,9 +216,10 @@ def _describe_task_state(now: TaskChange, since: float, statuses: dict[str, str]
 
 def normalize_message(text: str) -> str:
     """Return a message without the ids, task names and image names specific to one run."""
+    if is_missing_image_error(text):
+        return "No such image: …"
     text = re.sub(r"\b[a-z0-9]{25}\b", "…", text)
     text = re.sub(r"task [\w.-]+#\d+", "task …", text)
-    text = re.sub(r"No such image: \S+", "No such image: …", text)
     text = re.sub(r'exec: "[^"]*": (stat \S+: )?', "exec: ", text)
     return text.strip()
 

@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from statistics import median_low
 from typing import NamedTuple
 
+from simswarm.live.task_errors import is_missing_image_error
 from simswarm.scenario.masking import SecretMasker
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.printable import printable
@@ -168,7 +169,7 @@ def _measure_termination(
     if "unhealthy" in error:
         return Measurement({"healthy": "never"}, comment, failure)
     step = "create" if last.status.state is TaskState.REJECTED else "start"
-    return Measurement({step: "fail"}, comment, failure, error.startswith("No such image"))
+    return Measurement({step: "fail"}, comment, failure, is_missing_image_error(error))
 
 
 def _measure_startup(spec: ServiceSpec, times: Sequence[Duration], rules: Rules) -> Measurement:
