@@ -18,12 +18,22 @@ IDLE_SECONDS = 24 * 3600
 """The keep-alive timeout. It is long because clients expect dockerd to keep idle connections."""
 
 
+class _ListenerState(ServerState):
+    """The state that a listener shares with its connections."""
+
+    is_closed = False
+
+
 class _HttpConnection(H11Protocol):
     """An HTTP connection that a handler can abort, or hijack as `docker exec` requires."""
+
+    server_state: _ListenerState
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.app_state = {"hijack": self._hijack_connection, "cut": self.cut}
+        if self.server_state.is_closed:  # It closed while this connection was being set up.
+            self.cut()
 
     @property
     def open_path(self) -> str:
@@ -68,21 +78,24 @@ def build_http_config(app: ASGIApp, **tls: Any) -> uvicorn.Config:
 class Listener:
     """A listening socket and the HTTP connections that it has accepted."""
 
-    def __init__(self, server: asyncio.Server, state: ServerState) -> None:
+    def __init__(
+        self, listening: socket.socket, server: asyncio.Server, state: _ListenerState
+    ) -> None:
+        self._socket = listening
         self._server = server
         self._state = state
 
     @classmethod
     async def start(cls, listening: socket.socket, config: uvicorn.Config) -> Listener:
         """Start serving HTTP on a socket. The listener takes ownership of the socket."""
-        state = ServerState()
+        state = _ListenerState()
         server = await asyncio.get_running_loop().create_server(
             partial(_HttpConnection, config, state, {}),
             sock=listening,
             ssl=config.ssl,
             backlog=BACKLOG,
         )
-        return cls(server, state)
+        return cls(listening, server, state)
 
     def close(self, keep_open: Callable[[str], bool] | None = None) -> int:
         """Stop accepting connections, and abort the existing connections.
@@ -94,7 +107,7 @@ class Listener:
         Returns:
             The number of in-flight requests that were aborted.
         """
-        self._server.close()
+        self._stop_accepting()
         requests = 0
         for connection in list(self._state.connections):
             assert isinstance(connection, _HttpConnection)
@@ -102,3 +115,16 @@ class Listener:
                 requests += bool(connection.open_path)
                 connection.cut()
         return requests
+
+    def _stop_accepting(self) -> None:
+        if self._state.is_closed:
+            return
+        self._state.is_closed = True
+        loop = self._server.get_loop()
+        if isinstance(loop, asyncio.SelectorEventLoop):
+            # This loop sets a connection up one iteration after accepting it. If `Server.close`
+            # is called in between, the setup fails and leaves the connection open.
+            loop.remove_reader(self._socket)
+            self._socket.close()
+        else:
+            self._server.close()
