@@ -109,8 +109,9 @@ def serve(
     """
     if sys.platform == "win32":
         raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
-    from simswarm.serve.server import ListenAddresses, Server, Tls, raise_open_files_limit
+    from simswarm.serve.server import ListenAddresses, Server, Tls
     from simswarm.serve.session import Session, load_served_scenario
+    from simswarm.worlds.live.open_files import raise_open_files_limit
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
     if tls is None and (tls_cert or tls_key or tls_ca):
@@ -132,7 +133,7 @@ def serve(
     if record is not None:
         check_writable(record)
     print_status(f"starting {plural(scenario.cluster.managers + scenario.cluster.workers, 'node')}")
-    raise_open_files_limit()
+    raise_open_files_limit()  # Large swarms need many sockets.
     with closing(Session(scenario, factor)) as session:
         server = Server(session, addresses)
         try:

@@ -101,7 +101,7 @@ def _check_backend(scenario: Scenario, options: LiveOptions) -> BackendStatus:
             from simswarm.live.hosts.requirements import MISSING_IPVS
             from simswarm.live.hosts.start import survey
 
-        surveys = list(survey(plan_hosts(scenario, options)))
+        surveys = list(survey(plan_hosts(scenario, options), options.kind))
     except MissingExtra as error:
         return BackendStatus(options.engine, error.message, is_reachable=None)
     except Unavailable as error:

@@ -220,9 +220,9 @@ def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, 
     if not scenario.cluster.has_explicit_engine:
         plan = start.select_available_debian_release(plan, say)
     record = folder.create("docker", plan, options.kind)
-    plan = start.prepare_machines(record.label, plan, say)
+    plan = start.prepare_machines(record.label, plan, options.kind, say)
     folder.save(replace(record, hosts=plan))
-    start.start_hosts(record.label, plan, say)
+    start.start_hosts(record.label, plan, options.kind, say)
 
 
 @contextmanager

@@ -6,7 +6,6 @@ import asyncio
 import errno
 import logging
 import os
-import resource
 import signal
 import socket
 import ssl
@@ -32,8 +31,8 @@ from simswarm.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.pki.certificates import list_host_names
-from simswarm.worlds.live.admission import get_open_files_limit
 from simswarm.worlds.live.listeners import ConnectionLimit
+from simswarm.worlds.live.open_files import get_open_files_limit
 
 FORK_LIMIT = 16
 MAX_CONNECTIONS = 1024
@@ -79,13 +78,6 @@ def control_socket(main: Path) -> Path:
 def node_socket(directory: Path, node: str) -> Path:
     """Return the path of a node's Unix socket."""
     return directory / f"{quote(node, safe='')}.sock"
-
-
-def raise_open_files_limit() -> None:
-    """Raise the soft limit on open files to the hard limit; large swarms need many sockets."""
-    with suppress(ValueError, OSError):
-        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 class Server:

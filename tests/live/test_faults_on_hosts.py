@@ -31,7 +31,7 @@ def fleet(machine: MachineRecord) -> Iterator[Fleet]:
     label, plan = f"faults-{uuid4().hex[:8]}", HostPlan((machine,), ("a", "b"), "bookworm")
     with Machine(machine) as connected:
         try:
-            start_hosts(label, plan, print)
+            start_hosts(label, plan, "simswarm", print)
             with contextlib.closing(Fleet(label, plan)) as hosts:
                 hosts.start_engines()
                 yield hosts

@@ -127,13 +127,25 @@ class Machine:
             network_mode=network,
             cap_add=["NET_ADMIN"] if network == "none" else [],
             device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
-            log_config=types.LogConfig(type="json-file"),
         )
+        return self._run_container(swarm, image, ["sh", "-c", script], settings)
+
+    def run_privileged(self, swarm: str, image: str, command: Sequence[str]) -> None:
+        """Run a command in a temporary container with the machine's network and processes."""
+        settings = self.client.create_host_config(
+            privileged=True, network_mode="host", pid_mode="host"
+        )
+        self._run_container(swarm, image, command, settings)
+
+    def _run_container(
+        self, swarm: str, image: str, command: Sequence[str], settings: dict[str, Any]
+    ) -> str:
+        settings["LogConfig"] = types.LogConfig(type="json-file")
 
         def run() -> tuple[int, str]:
             container = self.client.create_container(
                 image,
-                ["sh", "-c", script],
+                command,
                 labels={SWARM: swarm},
                 use_config_proxy=False,
                 host_config=settings,
@@ -184,6 +196,9 @@ class Machine:
             port_bindings=ports,
             **compute_host_limits(self.info, len(plan.list_hosts_on(self.record))),
         )
+        if self.info.get("CgroupVersion") == "2":
+            # The host moves all processes of its root cgroup, which must not be the machine's.
+            settings["CgroupnsMode"] = "private"
         if not self._is_privileged:
             settings["CapAdd"] = list(_CAPABILITIES)
             settings["SecurityOpt"] = ["seccomp=unconfined", "apparmor=unconfined"]

@@ -120,6 +120,7 @@ class HostPlan(Value, frozen=True, array_like=False):
             ports = "these ports bypass firewalls such as ufw, and accept only the peers' addresses"
         return [
             *lines,
+            "  the hosts' image and the kernel modules that they load remain afterwards",
             f"  the hosts' LAN is neither encrypted nor authenticated; {ports}",
             "  only `live env` opens the ports of services, on 127.0.0.1 of this machine",
         ]

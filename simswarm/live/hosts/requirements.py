@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.live.hosts.machine import MEBIBYTE, Machine
+from simswarm.live.supervisor.state import SwarmKind
 from simswarm.swarm.base.words import plural
 from simswarm.worlds.live.docker import translate_engine_errors
 
@@ -46,18 +47,6 @@ _FEATURES = {
             "fault injection needs nftables; try 'modprobe nf_tables' on that machine",
         ),
     ),
-    "br_netfilter": (
-        "iptables -A FORWARD -m physdev --physdev-is-bridged; test -d /proc/sys/net/bridge",
-        MachineProblem(
-            "can't filter on bridges",
-            "Docker's overlay networks need bridge filtering; try 'modprobe br_netfilter' there",
-            is_fatal=False,
-        ),
-    ),
-    "ipvs": (
-        "genl ctrl get name IPVS; test -e /proc/net/ip_vs",
-        MISSING_IPVS,
-    ),
     "loop": (
         "mknod /dev/probe c 10 237 && true </dev/probe",
         MachineProblem(
@@ -69,8 +58,12 @@ _FEATURES = {
 }
 """Maps each kernel feature to a probe command and the problem to report if the probe fails.
 
-The probe command also loads the kernel module.
+The probe command also loads the kernel module, so `br_netfilter` must not be probed here.
 """
+_DOCKER_SWARM_FEATURES = {
+    **_FEATURES,
+    "ipvs": ("genl ctrl get name IPVS; test -e /proc/net/ip_vs", MISSING_IPVS),
+}
 
 
 def find_engine_problems(machine: Machine, hosts: int) -> list[MachineProblem]:
@@ -134,11 +127,14 @@ def find_system_problems(
             yield MachineProblem(f"can't limit the {what} of hosts", hint, is_fatal=False)
 
 
-def find_kernel_problems(machine: Machine, swarm: str, image: str) -> list[MachineProblem]:
-    """Probe for the required kernel features in a temporary container, and report missing ones."""
+def find_kernel_problems(
+    machine: Machine, swarm: str, image: str, kind: SwarmKind
+) -> list[MachineProblem]:
+    """Probe in a temporary container for the kernel features that a kind of swarm needs."""
+    features = _DOCKER_SWARM_FEATURES if kind == "docker" else _FEATURES
     script = "".join(
         f"if ({command}) >/dev/null 2>&1; then echo {name}; fi\n"
-        for name, (command, _) in _FEATURES.items()
+        for name, (command, _) in features.items()
     )
     found = machine.run_script(swarm, image, script).split()
-    return [problem for name, (_, problem) in _FEATURES.items() if name not in found]
+    return [problem for name, (_, problem) in features.items() if name not in found]

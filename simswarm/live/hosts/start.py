@@ -1,7 +1,7 @@
 """Plan the hosts of a swarm, and start their containers.
 
     find the machines ──> check their engines ──> build the image ──> check their kernels
-      ──> find their addresses ──> show the plan ──> start the hosts
+      ──> find their addresses ──> show the plan ──> load br_netfilter if needed ──> start the hosts
 
 Invariant: nothing is written to any machine before the engines of all have passed their check.
 """
@@ -24,8 +24,10 @@ from simswarm.live.hosts.requirements import (
     find_engine_problems,
     find_kernel_problems,
 )
+from simswarm.live.supervisor.state import SwarmKind
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
+from simswarm.worlds.live.guest import bridge_filter
 
 Say = Callable[[str], None]
 CHECK_LABEL = "check"
@@ -41,7 +43,7 @@ class Survey(NamedTuple):
     problems: list[MachineProblem]
 
 
-def survey(plan: HostPlan) -> Iterator[Survey]:
+def survey(plan: HostPlan, kind: SwarmKind) -> Iterator[Survey]:
     """Check whether each machine can run host containers, without building any image.
 
     Raises:
@@ -51,13 +53,13 @@ def survey(plan: HostPlan) -> Iterator[Survey]:
         with Machine(record) as machine:
             problems = find_engine_problems(machine, len(plan.list_hosts_on(record)))
             if not any(problem.is_fatal for problem in problems):
-                problems += _check_kernel_if_image_exists(machine)
+                problems += _check_kernel_if_image_exists(machine, kind)
             yield Survey(record, machine.describe(), problems)
 
 
-def _check_kernel_if_image_exists(machine: Machine) -> list[MachineProblem]:
+def _check_kernel_if_image_exists(machine: Machine, kind: SwarmKind) -> list[MachineProblem]:
     for image in list_host_images(machine):
-        return find_kernel_problems(machine, CHECK_LABEL, image)
+        return find_kernel_problems(machine, CHECK_LABEL, image, kind)
     hint = "the first run builds the image, and then checks the kernel"
     return [MachineProblem("has not built the host image yet", hint, is_fatal=False)]
 
@@ -86,7 +88,7 @@ def select_available_debian_release(plan: HostPlan, say: Say) -> HostPlan:
         return replace(plan, release=find_available_debian_release(machine, plan.release, say))
 
 
-def prepare_machines(label: str, plan: HostPlan, say: Say) -> HostPlan:
+def prepare_machines(label: str, plan: HostPlan, kind: SwarmKind, say: Say) -> HostPlan:
     """Build the image and check the kernel on each machine; return the plan with their addresses.
 
     Raises:
@@ -96,14 +98,14 @@ def prepare_machines(label: str, plan: HostPlan, say: Say) -> HostPlan:
     for index, record in enumerate(plan.machines):
         with Machine(record) as machine:
             image = ensure_host_image(machine, plan.release, say)
-            _report_problems(record, find_kernel_problems(machine, label, image), say)
+            _report_problems(record, find_kernel_problems(machine, label, image, kind), say)
             if others := [*prepared[:index], *prepared[index + 1 :]]:
                 address = find_address(machine, others, label, image)
                 prepared[index] = replace(record, address=address)
     return replace(plan, machines=tuple(prepared))
 
 
-def start_hosts(label: str, plan: HostPlan, say: Say) -> None:
+def start_hosts(label: str, plan: HostPlan, kind: SwarmKind, say: Say) -> None:
     """Show the plan, and start the containers of the hosts.
 
     Raises:
@@ -114,8 +116,28 @@ def start_hosts(label: str, plan: HostPlan, say: Say) -> None:
     for record in plan.machines:
         with Machine(record) as machine:
             image = ensure_host_image(machine, plan.release, say)
+            if kind == "docker":
+                _ensure_bridge_filter(machine, label, image, say)
             for name in plan.list_hosts_on(record):
                 machine.start_host(label, plan, name, image)
+
+
+def _ensure_bridge_filter(machine: Machine, label: str, image: str, say: Say) -> None:
+    """Load `br_netfilter` before a host's dockerd does, which would affect all other bridges."""
+    script = f"if [ -d {bridge_filter.SETTINGS_DIRECTORY} ]; then echo loaded; fi"
+    if machine.run_script(label, image, script):
+        return
+    name = machine.record.name
+    say(f"loading br_netfilter on {name} for Docker's swarm; its own bridges stay unfiltered")
+    try:
+        machine.run_privileged(
+            label, image, ["/opt/simswarm/bin/python", "-m", bridge_filter.__name__]
+        )
+    except Unavailable as error:
+        raise Unavailable(
+            f"Docker's swarm needs the kernel module br_netfilter, but {name} can't load it: "
+            f"use --swarm simswarm, or another machine\n{error.message}"
+        ) from None
 
 
 def _report_problems(machine: MachineRecord, problems: Sequence[MachineProblem], say: Say) -> None:

@@ -26,7 +26,6 @@ TLS and certificates are implemented in `tls.py`, and the messages on a connecti
 from __future__ import annotations
 
 import asyncio
-import resource
 import socket
 import struct
 from collections.abc import Callable, Coroutine, Iterator
@@ -65,12 +64,6 @@ def compute_connection_limits(descriptors: int) -> Limits:
     """Divide the process's file descriptors among the stages of connection admission."""
     share = max(2, min(descriptors, 4096) // 16)
     return Limits(silent=4 * share, waiting=share, untrusted=share, expected=4 * share)
-
-
-def get_open_files_limit() -> int:
-    """Return the number of file descriptors that this process may have."""
-    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return 1 << 20 if limit == resource.RLIM_INFINITY else limit
 
 
 def set_nodelay(connection: socket.socket) -> None:

@@ -53,7 +53,6 @@ from simswarm.worlds.live.admission import (
     Admission,
     PendingConnection,
     compute_connection_limits,
-    get_open_files_limit,
     set_nodelay,
 )
 from simswarm.worlds.live.background import spawn
@@ -78,6 +77,7 @@ from simswarm.worlds.live.framing import (
     read_frame,
 )
 from simswarm.worlds.live.link import FrameCarrier, Link
+from simswarm.worlds.live.open_files import get_open_files_limit
 from simswarm.worlds.live.sharedkey import Endpoint, compute_connection_proof
 from simswarm.worlds.live.tls import (
     JOINERS_PORT,

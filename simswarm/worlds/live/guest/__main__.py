@@ -5,6 +5,7 @@ import os
 from typing import Any, NoReturn
 
 from simswarm.worlds.live.guest.agent import Agent
+from simswarm.worlds.live.open_files import raise_open_files_limit
 
 
 def _exit_on_unhandled_exception(
@@ -22,4 +23,6 @@ async def _run_agent() -> NoReturn:
 
 
 if __name__ == "__main__":
+    # Recent engines give a container 1,024 descriptors, and each pending request holds one.
+    raise_open_files_limit()
     asyncio.run(_run_agent())
