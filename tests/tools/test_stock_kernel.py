@@ -1,22 +1,22 @@
-"""The run on a stock kernel exempts only requests that were sent too late."""
+"""The comparison of a machine's state allows only what the reference says may remain."""
 
 import pytest
 
-from tools.stock_kernel.__main__ import has_worked
+from tools.stock_kernel.state import find_changes
 
 
 @pytest.mark.parametrize(
-    ("verdict", "message", "lost", "works"),
+    ("before", "after", "is_allowed"),
     [
-        ("pass", "0 failed requests (at most 0)", "", True),
-        ("pass", "0 failed requests (at most 0)", "the stream ended", False),
-        ("undecided", "10 requests of 'vip' went unmeasured: too slow", "", True),
-        ("undecided", "11 requests of 'vip' went unmeasured: too slow", "", False),
-        ("undecided", "1 failed request (at most 0), perhaps because of a stall", "", False),
-        ("fail", "1 failed request (at most 0)", "", False),
+        (set(), {"module vxlan", "device /dev/loop0", "sysctl net.ipv4.vs.conntrack = 0"}, True),
+        (set(), {"sysctl net.bridge.bridge-nf-call-iptables = 0"}, True),
+        ({"sysctl kernel.ns_last_pid = 1"}, {"sysctl kernel.ns_last_pid = 2"}, True),
+        (set(), {"sysctl net.bridge.bridge-nf-call-ip6tables = 1"}, False),
+        ({"sysctl vm.swappiness = 60"}, {"sysctl vm.swappiness = 0"}, False),
+        (set(), {"firewall table inet probe {"}, False),
+        (set(), {"loop /dev/loop0: (/state/disk.ext4)"}, False),
+        ({"profile docker-default (enforce)"}, set(), False),
     ],
 )
-def test_a_path_works_if_enough_requests_were_sent_and_none_failed(verdict, message, lost, works):
-    expectations = [{"verdict": verdict, "message": message}]
-    result = {"verdict": verdict, "live": {"undecided": lost}, "expectations": expectations}
-    assert has_worked(result) is works
+def test_only_modules_and_their_harmless_additions_may_remain(before, after, is_allowed):
+    assert any(find_changes(before, after)) != is_allowed

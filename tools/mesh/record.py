@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import io
+import shlex
 import subprocess
 import tarfile
 import tempfile
@@ -28,7 +29,7 @@ from tools.mesh.calls import machine
 from tools.mesh.calls.cases import CASES as CALL_CASES
 from tools.mesh.cases import CASES, RECORDINGS, Recording, save
 from tools.origin import ROOT
-from tools.stock_kernel.virtual_machine import booted, build_disk
+from tools.stock_kernel.virtual_machine import VirtualMachine, booted, build_disk
 
 SOURCES = (
     "tools/__init__.py",
@@ -48,8 +49,9 @@ def record_phases(names: list[str], runs: int) -> Iterator[bytes]:
     image = _ensure_image("bookworm")
     with tempfile.TemporaryDirectory() as folder:
         build_disk(Path(folder), image)
-        with booted(Path(folder)) as url:
-            yield from _run_in_container(url, image, names * runs)
+        with booted(Path(folder)) as guest:
+            guest.run_as_root("modprobe br_netfilter")  # Engine 20.10 can't do so in a container.
+            yield from _run_in_container(guest, image, names * runs)
 
 
 def record_calls(names: list[str], runs: int) -> Iterator[bytes]:
@@ -68,12 +70,13 @@ def _ensure_image(release: str) -> str:
         return ensure_host_image(local, release, print)
 
 
-def _run_in_container(url: str, image: str, names: list[str]) -> Iterator[bytes]:
-    """Run cases in a container of a host's image on the engine at `url`, and yield each run."""
-    command = ["docker", "--host", url, "run", "--rm", "--interactive", "--init", "--privileged"]
+def _run_in_container(guest: VirtualMachine, image: str, names: list[str]) -> Iterator[bytes]:
+    """Run cases in a container of a host's image in the virtual machine, and yield each run."""
+    command = ["docker", "run", "--rm", "--interactive", "--init", "--privileged"]
     command += ["--cgroupns=host", "--network=none", "--volume=/lab", "--workdir=/lab"]
     command += [image, "sh", "-c", _START, "sh", *names]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as container:
+    ssh = guest.build_command("root", shlex.join(command))
+    with subprocess.Popen(ssh, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as container:
         assert container.stdin is not None, "the input is piped"
         assert container.stdout is not None, "the output is piped"
         with container.stdin:

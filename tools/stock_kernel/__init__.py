@@ -1,1 +1,1 @@
-"""Run hosts in a virtual machine with the kernel, cgroups and AppArmor of a stock Debian."""
+"""Follow the guide to live runs in a virtual machine with a stock Debian."""

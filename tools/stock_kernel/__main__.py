@@ -1,128 +1,159 @@
-"""Show that hosts work on a stock Debian kernel with cgroup v2, AppArmor and IPVS.
+"""Follow the guide to live runs on a stock Debian, and check that the machine stays as it was.
 
-It boots such a machine in QEMU, and runs `scenario.yaml` there with both kinds of swarm. It needs
-`qemu-system-x86_64`, and a local engine that has `debian:trixie` and `debian:bookworm` or can pull
-them. The exit code is 0 if everything has worked.
+It boots such a machine in QEMU, and runs simswarm there without root. Each step must succeed, must
+not disturb the traffic on an unrelated bridge, and may leave behind only what the reference lists.
+The exit code is 0 if all of that holds.
 
-The machine is too slow to send every request in time, so `availability` is often undecided. Here a
-route counts as working if no request has failed, and enough of them were sent.
+It needs `qemu-system-x86_64`, `ssh`, and a local engine that has `debian:forky` or can pull it.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
-import os
-import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from simswarm.live.hosts.choice import find_machines
 from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
-from simswarm.swarm.base.json_types import JsonObject
 from tools.origin import REPORTS, written_by
-from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
+from tools.stock_kernel import bridge
+from tools.stock_kernel.state import READ_STATE, find_changes, list_modules
+from tools.stock_kernel.virtual_machine import USER, VirtualMachine, booted, build_disk
 
-SWARMS = {"simswarm": "simswarm's nodes", "docker": "Docker's swarm"}
-WINDOW_REQUESTS = 15
-ENOUGH_REQUESTS = 5
-_UNMEASURED = re.compile(r"(\d+) requests? of '\w+' went unmeasured: ")
-"""The message of an `availability` in which no measured request has failed."""
+
+class Step(NamedTuple):
+    """A shell script that the user runs, and that must succeed."""
+
+    title: str
+    script: str
+    needs_bridge_filter: bool = False
+
+
+class StepResult(NamedTuple):
+    """The effects of a step on the machine."""
+
+    step: Step
+    requests: int
+    """The number of requests across the user's bridge."""
+    loaded_modules: list[str]
+    problems: list[str]
+
+
+_CHECK = """
+for swarm in simswarm docker; do
+  simswarm live check faults.yaml --swarm $swarm --format json >check.json
+  if grep modprobe check.json; then exit 1; fi # This kernel lacks nothing.
+done
+"""
+_SESSION = """
+simswarm live up --managers 1 --workers 0
+trap 'simswarm live down' EXIT
+eval "$(simswarm live env)"
+docker service create --detach --name web -p 8080:80 shop/web:1
+curl -sfo /dev/null --retry 60 --retry-delay 1 --retry-all-errors localhost:8080
+"""
+_RUN = "simswarm live run faults.yaml --swarm {swarm}"
+_INTERRUPTED_RUN = f"""
+set -m # Otherwise, a job in the background ignores Ctrl-C.
+: >run.log
+{_RUN} >>run.log 2>&1 &
+trap 'cat run.log' EXIT
+until grep -q '^ *[0-9.]*s  ' run.log; do kill -0 $!; sleep 1; done # until the story begins
+kill -INT $!
+wait $! || code=$?
+[ "$code" = 130 ]
+"""
+# Modules stay loaded, so the steps that must work without br_netfilter come first.
+STEPS = (
+    Step("`live check`", _CHECK),
+    Step("`live up`, `env` and `down`", _SESSION),
+    Step("Ctrl-C on simswarm's nodes", _INTERRUPTED_RUN.format(swarm="simswarm")),
+    Step("a run on simswarm's nodes", _RUN.format(swarm="simswarm")),
+    Step(
+        "Ctrl-C on Docker's swarm",
+        _INTERRUPTED_RUN.format(swarm="docker"),
+        needs_bridge_filter=True,
+    ),
+    Step("a run on Docker's swarm", _RUN.format(swarm="docker"), needs_bridge_filter=True),
+)
+# The engine completes its own setup with its first container.
+_PREPARE = "ufw allow 22/tcp; ufw --force enable; docker run --rm debian:forky true"
+_DESCRIBE = (
+    "docker info --format '{{.OperatingSystem}}, Linux {{.KernelVersion}}, "
+    "cgroup v{{.CgroupVersion}} and Docker Engine {{.ServerVersion}}'"
+)
 
 
 def main() -> int:
+    """Run all steps, write the report, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--out", type=Path, default=REPORTS, help="the output directory")
     out = parser.parse_args().out
     origin = written_by("python -m tools.stock_kernel")
     with Machine(find_machines(())[0]) as local:
-        image = ensure_host_image(local, "bookworm", _say)
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
+        image = ensure_host_image(local, "forky", _say)
+    with tempfile.TemporaryDirectory() as folder:
         _say("building the disk")
-        build_disk(folder, image)
+        build_disk(Path(folder), image)
         _say("booting")
-        with booted(folder) as url:
-            info = json.loads(docker("--host", url, "info", "--format", "{{json .}}"))
-            missing = _live("check", url, folder)["backend"]["lacks"]
-            results = [_live("run", url, folder, "--swarm", swarm) for swarm in SWARMS]
-            left = docker("--host", url, "ps", "-aq") + docker("--host", url, "volume", "ls", "-q")
+        with booted(Path(folder)) as machine:
+            software = machine.run_as_root(_DESCRIBE).strip()
+            results = list(_run_steps(machine))
     out.mkdir(parents=True, exist_ok=True)
-    page = _page(info, [feature["text"] for feature in missing], results, len(left.split()), origin)
+    page = _format_page(software, results, origin)
     (out / "stock-kernel.md").write_text(page)
     print(page)
-    return 0 if not missing and not left and all(map(has_worked, results)) else 1
+    return 1 if any(result.problems for result in results) else 0
 
 
-def has_worked(result: JsonObject) -> bool:
-    """True if a run was observed to its end, broke no invariant, and everything in it worked."""
-    is_sound = result["verdict"] != "fail" and not result["live"].get("undecided")
-    return is_sound and all(
-        _outcome(expectation).startswith("works") for expectation in result["expectations"]
-    )
-
-
-def _outcome(expectation: JsonObject) -> str:
-    """Describe an expectation's outcome, ignoring timing. Success begins with `works`."""
-    verdict, message = expectation["verdict"], expectation["message"]
-    if verdict == "pass":
-        return "works"
-    unmeasured = _UNMEASURED.match(message) if verdict == "undecided" else None
-    if unmeasured and (sent := WINDOW_REQUESTS - int(unmeasured[1])) >= ENOUGH_REQUESTS:
-        return f"works: {sent} of {WINDOW_REQUESTS} requests were sent in time, and none failed"
-    return f"{verdict}: {message}"
+def _run_steps(machine: VirtualMachine) -> Iterator[StepResult]:
+    """Run the steps in order, until the user's bridge has stopped working."""
+    machine.run_as_root(_PREPARE)
+    bridge.start_requests(machine)
+    after = set(machine.run_as_root(READ_STATE).splitlines())
+    for step in STEPS:
+        _say(f"step: {step.title}")
+        before = after
+        command = machine.build_command(USER, f"set -e\n{step.script}")
+        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=sys.stderr)
+        requests = bridge.collect_requests(machine)
+        after = set(machine.run_as_root(READ_STATE).splitlines())
+        problems = list(find_changes(before, after))
+        if code:
+            problems.append(f"the script ended with exit code {code}")
+        if not all(requests):
+            problems.append(f"failed requests across the bridge: {requests.count(False)}")
+        if "br_netfilter" in list_modules(after) and not step.needs_bridge_filter:
+            problems.append("br_netfilter is loaded without need")
+        for problem in problems:
+            _say(f"problem: {problem}")
+        yield StepResult(step, len(requests), list_modules(after - before), problems)
+        if not requests[-1]:
+            return
 
 
 def _say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def _live(verb: str, url: str, folder: Path, *options: str) -> JsonObject:
-    """Run a command of `simswarm live` on the virtual machine, and return its JSON."""
-    command = [sys.executable, "-m", "simswarm", "live", verb, str(HERE / "scenario.yaml")]
-    command += ["--on", "default", "--format", "json", *options]
-    environment = os.environ | {"DOCKER_HOST": url}
-    done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE)
-    answer: JsonObject = json.loads(done.stdout or "{}")
-    if not answer or "error" in answer:
-        raise SystemExit(f"simswarm live {verb} {' '.join(options)} ended with {done.returncode}")
-    return answer
-
-
-def _page(
-    info: JsonObject, missing: list[str], results: list[JsonObject], left: int, origin: str
-) -> str:
-    security = [option.split(",")[0].removeprefix("name=") for option in info["SecurityOptions"]]
-    verdicts = [
-        {expectation["name"]: _outcome(expectation) for expectation in run["expectations"]}
-        for run in results
-    ]
-    rows = [(name, *(verdict.get(name, "") for verdict in verdicts)) for name in verdicts[0]]
-    rows.append(("**the run**", *("works" if has_worked(run) else "FAILS" for run in results)))
+def _format_page(software: str, results: list[StepResult], origin: str) -> str:
     lines = [
-        "# Hosts on a stock kernel",
+        "# Live runs on a user's machine",
         "",
-        "`tools/stock_kernel/scenario.yaml` ran on two hosts in an emulated "
-        "machine, once with each kind of swarm.",
-        "Emulation is slow, so this shows that things work, not how long they take.",
+        f"The emulated machine had {software}, with systemd, AppArmor and ufw.",
         "",
-        f"| expectation | {' | '.join(SWARMS.values())} |",
-        "| --- | --- | --- |",
-        *(f"| {' | '.join(row)} |" for row in rows),
-        "",
-        f"- The machine: {info['OperatingSystem']}, kernel {info['KernelVersion']}, "
-        f"cgroup v{info['CgroupVersion']} ({info['CgroupDriver']}).",
-        f"- Its engine: {info['ServerVersion']} with {', '.join(security)}. "
-        f"The hosts' engines: {results[0]['live']['engine_version']}.",
-        f"- Missing according to `live check` (including IPVS): {'; '.join(missing) or 'nothing'}.",
-        f"- Containers and volumes left on it: {left}.",
-        "",
-        f"{origin}.",
+        "| step | requests across another bridge | modules loaded | problems |",
+        "| --- | ---: | --- | --- |",
     ]
-    return "\n".join(lines) + "\n"
+    for step, requests, modules, problems in results:
+        cells = (step.title, str(requests), ", ".join(modules), "; ".join(problems) or "none")
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join([*lines, "", f"{origin}.", ""])
 
 
 if __name__ == "__main__":

@@ -16,13 +16,9 @@ from tools.stock_kernel.virtual_machine import docker, emulate, read_console
 
 DISK = Path(__file__).parent / "disk"
 IMAGE = "simswarm-mesh-calls"
-_QEMU_OPTIONS = (
-    *("-nodefaults", "-nic", "none", "-no-reboot", "-snapshot", "-serial", "stdio"),
-    *("-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand", "-accel", "tcg,tb-size=1024"),
-    *("-icount", "shift=0,sleep=off", "-rtc", "clock=vm"),
-)
+_QEMU_OPTIONS = ("-nic", "none", "-no-reboot", "-serial", "stdio", "-icount", "shift=0,sleep=off")
 # The end of process 1 causes a panic, which ends QEMU because of `panic=-1` and `-no-reboot`.
-_KERNEL_OPTIONS = "nowatchdog init_on_alloc=0 tsc=reliable apparmor=0 panic=-1"
+_KERNEL_OPTIONS = "apparmor=0 panic=-1"
 
 
 def build_disk(folder: Path, host_image: str, sources: bytes) -> None:
