@@ -71,7 +71,9 @@ def compare_recording(name: str, seeds: int, pool: Executor) -> Comparison:
     scenario = load_scenario(SCENARIOS / f"{name}.yaml", runnable=True)
     simulated = [
         sample.history
-        for sample in simulate(format_locked_scenario(scenario), range(1, seeds + 1), pool)
+        for sample in simulate(
+            format_locked_scenario(scenario), range(1, seeds + 1), pool, static_arp=False
+        )
     ]
     return compare(read_recording(RECORDINGS / f"{name}.jsonl.gz"), simulated)
 

@@ -1,6 +1,7 @@
 # moby/moby#41250: "As soon as two of the three nodes are offline, the ability to manage the swarm is removed"
 # Running containers keep running, but are no longer orchestrated: a container that exits is not replaced, and
 # commands block and then fail. Once one of the two managers is back, the swarm catches up.
+# Occasionally, as with seed 1, a healthy worker then keeps trying the dead manager until it is marked down.
 simswarm: 1
 name: quorum-lost
 title: Quorum is lost when two of three managers fail
@@ -15,7 +16,7 @@ events:
   - {id: back, at: 3m, restart: m2}
 expect:
   - {name: a command is refused, eventually: "nodes.m3.last_command.error.matches('does not have a leader|DeadlineExceeded')", after: asked, within: 40s}
-  - {name: the others go on, always: "services.web.healthy >= 3", during: lost..end}
+  - {name: the others go on, always: "services.web.healthy >= 3", during: lost..back}
   - {name: the dead one stays dead, always: "services.web.healthy == 3", during: 60s..180s}
   - {name: a majority again, leader_elected: {after: back, within: 40s}}
   - {name: it is replaced, running: {service: web, exactly: 4, seen_by: engines, after: back, within: 80s}}

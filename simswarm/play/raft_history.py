@@ -33,7 +33,7 @@ MESSAGE_WINDOW: Duration = 3 * SECOND
 """The time for which a message is reported, so that the page can show a burst one by one."""
 HISTORY_LIMIT = 5000
 """The number of states per manager, of messages, and of entry descriptions that are kept."""
-_CHANNELS = (Channel.CONSENSUS, Channel.HEARTBEAT, Channel.BULK)
+_CHANNELS = (Channel.CONSENSUS, Channel.BULK)
 
 KeyT = TypeVar("KeyT")
 ValueT = TypeVar("ValueT")

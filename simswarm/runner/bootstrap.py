@@ -124,11 +124,17 @@ def build_world(
     record_steps: tuple[int, int] | None = None,
     *,
     digest: bool = True,
+    static_arp: bool = False,
 ) -> SimulatedWorld:
     """Create the simulated environment, with all machines off and a fault-free network."""
     level = scenario.x_trace
     world = SimulatedWorld(
-        seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest
+        seed,
+        profile=perfect(),
+        level=level,
+        record_steps=record_steps,
+        hashes=digest,
+        static_arp=static_arp,
     )
     world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:

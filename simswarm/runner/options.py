@@ -11,12 +11,14 @@ from simswarm.swarm.base.time import Duration
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunOptions:
-    """The options of a `ScenarioRunner`. Only `seed` and `until` change what happens in the run."""
+    """The options of a `ScenarioRunner`. Only the first three change what happens in the run."""
 
     seed: int | None = None
     """The random seed, or None for the scenario's seed."""
     until: Duration | None = None
     """The end time in nanoseconds, or None for the scenario's `until`."""
+    static_arp: bool = False
+    """True to simulate the LAN of live hosts, whose ARP entries never expire."""
     planted: str | None = None
     """The bug that the caller has planted. A scenario with another `x-mutant` is refused."""
 

@@ -456,6 +456,13 @@ class World(ABC):
         """True if a partition or a link fault is active, or a switch has no power."""
         return self._faults.has_active_faults or bool(self._faults.switched_off)
 
+    def list_delayed_connections(self) -> list[tuple[str, str]]:
+        """Return each manager with a peer that is back, but to which it hasn't reconnected.
+
+        simswarm's live nodes have no such delay.
+        """
+        return []
+
     def is_cut(self, source: str, target: str) -> bool:
         """Return True if the control-plane link from `source` to `target` is cut."""
         return self._faults.condition(source, target).cut

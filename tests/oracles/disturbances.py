@@ -74,6 +74,8 @@ class Disturbances:
         """Nodes whose containers have outlived their engine."""
         self._tick = cluster.raft.tick
         self._elected_at: Instant = 0
+        self.reconnected_at: Instant | None = None
+        """The time at which a connection between managers last came out of its backoff."""
         self._managers: set[str] = set()
         """The nodes that are or were managers."""
         self._sessions: dict[str, tuple[Instant, Instant]] = {}
@@ -92,6 +94,8 @@ class Disturbances:
         """
         hit = (fault.node for fault in self._faults.values())
         if any(name in (SWARM, node) or name in self._managers for name in hit):
+            return NEVER
+        if self._world.list_delayed_connections():
             return NEVER
         return max(self._ended[SWARM], self._ended.get(node, 0))
 
@@ -152,6 +156,9 @@ class Disturbances:
             self._elected_at = self._now()
             self._managers.add(node)
         elif kind in ("raft.member", "node.manager"):
+            self._record_disturbance(SWARM)
+        elif kind == "raft.reconnected":
+            self.reconnected_at = self._now()
             self._record_disturbance(SWARM)
         elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
             self._record_disturbance(node)

@@ -69,6 +69,8 @@ class Poller:
     """Callback that is invoked with the start time when a node's dockerd has started."""
     _on_host_fault: Callable[[str, float], None]
     observed_until: Instant = field(default_factory=time.monotonic_ns)
+    unreachable: list[tuple[str, str]] = field(default_factory=list)
+    """The latest snapshot's leader, with the address of each manager that it couldn't reach."""
     _roles: dict[str, tuple[Instant, LoggedRole]] = field(default_factory=dict)
     """The latest Raft role of each node that has had one, with the time it was logged."""
     _term: int = 0
@@ -198,6 +200,12 @@ class Poller:
         if is_behind and now - since < CATCH_UP_PERIOD:
             return False
         self._term = logged.term
+        statuses = filter(None, (node.get("ManagerStatus") for node in snapshot.nodes))
+        self.unreachable = [
+            (leader.name, status["Addr"].partition(":")[0])
+            for status in statuses
+            if status.get("Reachability") == "unreachable"
+        ]
         at = max(since, self._last_commit_at)
         for commit in self._history.follow(snapshot):
             at = (

@@ -266,6 +266,12 @@ class DockerWorld(RealTimeWorld):
         started = self.host(name).started
         return started is None or started.done()
 
+    def list_delayed_connections(self) -> list[tuple[str, str]]:
+        """Return the leader with each manager that is back, but is still listed as unreachable."""
+        names = {host.address: name for name, host in self.fleet.hosts.items()}
+        pairs = [(leader, names[address]) for leader, address in self._poller.unreachable]
+        return [pair for pair in pairs if self.host(pair[1]).up and not self.is_cut(*pair)]
+
     def missing(self) -> list[str]:
         """Return the nodes that are unexpectedly down.
 

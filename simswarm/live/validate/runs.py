@@ -208,19 +208,28 @@ def _to_optional_float(value: object) -> float | None:
     return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
-def simulate(lock: str, seeds: Sequence[int], pool: Executor) -> Iterator[Sample]:
+def simulate(
+    lock: str, seeds: Sequence[int], pool: Executor, *, static_arp: bool = True
+) -> Iterator[Sample]:
     """Simulate a resolved scenario once per seed in a process pool; yield results in seed order."""
     chunks = [seeds[at : at + SEEDS_PER_JOB] for at in range(0, len(seeds), SEEDS_PER_JOB)]
-    for job in [pool.submit(simulate_in_process, lock, chunk) for chunk in chunks]:
+    for job in [
+        pool.submit(simulate_in_process, lock, chunk, static_arp=static_arp) for chunk in chunks
+    ]:
         yield from get_job_result(job)
 
 
-def simulate_in_process(lock: str, seeds: Sequence[int]) -> list[Sample]:
-    """Simulate a resolved scenario once per seed in the current process."""
+def simulate_in_process(
+    lock: str, seeds: Sequence[int], *, static_arp: bool = True
+) -> list[Sample]:
+    """Simulate a resolved scenario once per seed in the current process.
+
+    By default, the LAN is that of live hosts, on which a long outage delays a reconnection more.
+    """
     scenario = load_locked(lock)
     samples = []
     for seed in seeds:
-        run = play(scenario, RunOptions(seed=seed, digest=False))
+        run = play(scenario, RunOptions(seed=seed, digest=False, static_arp=static_arp))
         spans = measure_spans(run._records)
         samples.append(_build_sample(run.result, read_run_history(run), spans))
     return samples

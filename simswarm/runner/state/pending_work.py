@@ -31,6 +31,7 @@ from simswarm.swarm.model.objects import NodeState, Task, TaskState
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.engine import Engine
+from simswarm.worlds.sim.network.streams import RTO_MAX
 from simswarm.worlds.world import World
 
 ELECTION_ROUNDS = 5
@@ -80,6 +81,8 @@ def find_node_work(view: ClusterView, cluster: Cluster) -> Iterator[Attempt]:
     heartbeat += SECOND  # for its jitter
     if _is_election_due(view):
         yield Attempt("an election", ELECTION_ROUNDS * election)
+    for source, target in view.list_delayed_connections():
+        yield Attempt(f"the reconnection of {source} to {target}", RTO_MAX + SECOND)
     if view.has_network_faults:  # Only time tells what a degraded or partly cut link will break.
         timeouts = election, GRACE_MULTIPLIER * heartbeat, GOSSIP_PATIENCE if cluster.gossip else 0
         yield Attempt("the detection of a network fault", max(timeouts))

@@ -75,6 +75,11 @@ class Quirk(Enum):
     )
 
     # operations
+    RETURNING_MANAGER_DEPOSES_LEADER = (
+        "A manager that is back from an outage gets no heartbeats until the leader's connection "
+        "retries. If it campaigns in the meantime, its higher term deposes the leader.",
+        "swarmkit manager/state/raft/transport/peer.go (sendProcessMessage)",
+    )
     CHANGE_OF_MANAGERS_IS_FORGOTTEN = (
         "A manager that crashes between a demotion and the next write forgets that the demotion "
         "was committed. If it then needs the demoted manager's vote, no leader is ever elected "

@@ -8,7 +8,7 @@
 Any error ends the whole session, and the next one may use another manager. The backoff limit
 starts at 0 and grows with every failure to 100 ms + 2 × itself (at most 8 s); the delay is drawn
 uniformly below it. A successful registration resets it. A node that is a manager itself uses its
-own manager, which forwards everything to the leader.
+own manager, which forwards everything to the leader, except for its first session after a restart.
 
 Invariants:
     I1. There is one timer. Depending on the phase it ends the backoff, times out the registration,

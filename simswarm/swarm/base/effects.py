@@ -54,9 +54,9 @@ class Channel(IntEnum):
     """The network channels between two nodes. All except those in `DATAGRAMS` are streams."""
 
     CONSENSUS = 0
-    """Raft appends and votes."""
+    """Raft appends, votes and heartbeats."""
     HEARTBEAT = 1
-    """Heartbeats of Raft and of the dispatcher."""
+    """Heartbeats of the dispatcher, and those of Raft in tests of Raft alone."""
     CONTROL = 2
     """Sessions, assignments, status, control API."""
     BULK = 3
@@ -70,6 +70,8 @@ class Channel(IntEnum):
     """Datagrams of gossip."""
     GOSSIP_STREAM = 7
     """Exchanges of gossip over TCP. Each message has a connection of its own."""
+    RELAY = 8
+    """Agents' messages and certificate requests that a manager forwards to the leader."""
 
 
 DATAGRAMS = (Channel.DATAGRAM, Channel.GOSSIP)

@@ -117,6 +117,12 @@ SCHEMA: Mapping[str, tuple[Kind, ...]] = {
             "link is slow",
         ),
         Kind(
+            "raft.reconnected",
+            "subject delay",
+            "a simulated manager's connection to that manager works again, `delay` seconds after "
+            "the outage ended",
+        ),
+        Kind(
             "raft.snapshot",
             "index term action bytes",
             "a snapshot up to this index is durable on this manager; it was either `made` locally "

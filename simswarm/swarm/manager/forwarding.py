@@ -70,7 +70,7 @@ from simswarm.swarm.model.defaults import CALL_TIMEOUT, LOST_QUORUM_TICKS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.ca import CertificateRefused, FromCA
 from simswarm.swarm.wire.control import CallFailed, Request, Result
-from simswarm.swarm.wire.dispatcher import FromAgent, Heartbeat, OpenSession, SessionRefused
+from simswarm.swarm.wire.dispatcher import FromAgent, OpenSession, SessionRefused
 from simswarm.swarm.wire.forward import (
     ForgetCall,
     ForwardCall,
@@ -397,9 +397,7 @@ class Forwarder:
             self.refuse(origin, message.session_id)
             return
         self._relayed[origin] = RelayState(message.session_id, leader)
-        is_heartbeat = isinstance(message, Heartbeat)
-        channel = Channel.HEARTBEAT if is_heartbeat else Channel.CONTROL
-        self._out.send(leader, ToLeader(origin, identity, frame), channel)
+        self._out.send(leader, ToLeader(origin, identity, frame), Channel.RELAY)
 
     def forward_from_leader(self, message: FromLeader) -> None:
         """Forward the leader's message to an agent, or to a machine that requests a certificate."""
@@ -417,7 +415,7 @@ class Forwarder:
             self.refuse_certificate_request(origin, NO_LEADER_TEXT)
             return
         self._certificate_requests[origin] = leader
-        self._out.send(leader, ToLeader(origin, identity, frame), Channel.CONTROL)
+        self._out.send(leader, ToLeader(origin, identity, frame), Channel.RELAY)
 
     def refuse_certificate_request(self, origin: Address, text: str) -> None:
         self._out.send(origin, CertificateRefused("unavailable", text), Channel.CONTROL)

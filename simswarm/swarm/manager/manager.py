@@ -291,13 +291,13 @@ class Manager:
 
     def on_peer_lost(self, target: Address, channel: Channel) -> None:
         """Notify the affected components that a stream to or from another node broke."""
-        if channel in (Channel.CONSENSUS, Channel.HEARTBEAT, Channel.BULK):
+        if channel in (Channel.CONSENSUS, Channel.BULK):
             self.replica.consensus.on_peer_lost(target, channel)
-        if channel in (Channel.CONTROL, Channel.HEARTBEAT):
+        if channel in (Channel.CONTROL, Channel.HEARTBEAT, Channel.RELAY):
             self._forwarder.on_peer_lost(target)
         if channel in (Channel.CONTROL, Channel.CALLS):
             self._calls.on_peer_lost(target, channel)
-        if channel is Channel.CONTROL and self._loops is not None:
+        if channel in (Channel.CONTROL, Channel.RELAY) and self._loops is not None:
             self._loops.dispatcher.on_peer_lost(target)
         self.replica.consensus.process_ready()
 

@@ -31,7 +31,7 @@ from typing import Protocol
 
 import msgspec
 
-from simswarm.swarm.base.effects import Outbox
+from simswarm.swarm.base.effects import Channel, Outbox
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import NotLeader, ProposalTooLarge, StorageCorrupt
 from simswarm.swarm.base.records import frame_file, recover
@@ -361,4 +361,5 @@ def _build_consensus_settings(config: NodeConfig, raft_member: RaftMemberConfig)
         segment_bytes=settings.segment_bytes,
         snapshot_interval=settings.snapshot_interval,
         snapshot_keep=settings.snapshot_keep,
+        heartbeat_channel=Channel.CONSENSUS,  # swarmkit has one queue for each peer.
     )

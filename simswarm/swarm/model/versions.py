@@ -40,6 +40,7 @@ class Rules(Value, frozen=True):
     accept_larger_counts: bool = False
     enforcer_skips_finished: bool = False
     cluster_volumes: bool = False
+    reconnects_on_demand: bool = False
     timeout_for_each_piece: bool = False
     start_interval: bool = False
     start_is_checked_every_5s: bool = False
@@ -63,6 +64,7 @@ class Rules(Value, frozen=True):
 SINCE: Mapping[str, Version] = {
     "cluster_volumes": (23, 0),  # moby/swarmkit 516e8f3cf
     "new_capabilities": (23, 0),  # moby oci/caps/utils.go
+    "reconnects_on_demand": (23, 0),  # grpc-go 1.27 became 1.48; seen with `ss` on 28.5.2
     "remove_tasks_of_removed_jobs": (23, 0, 2),  # moby/swarmkit 75e563b4b
     "enforcer_accepts_assigned_resources": (23, 0, 2),  # moby/swarmkit 770a4d305
     "timeout_for_each_piece": (24, 0, 3),  # swarmkit's transport/peer.go at v24.0.2 and v24.0.3

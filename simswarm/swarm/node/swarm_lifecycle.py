@@ -255,6 +255,10 @@ class SwarmLifecycle:
 
     def _start_agent(self, credentials: Credentials) -> None:
         config = replace(self.config, description=self._build_node_description(credentials))
+        local = config.address if self.manager is not None else None
+        # A restarted agent doesn't wait for its own manager, so its first session goes to any that
+        # it remembers. Source: swarmkit node/node.go (runAgent).
+        has_run_before = any(file != IDENTITY_FILE for file in self._disk)
         self.agent = Agent(
             config,
             credentials.node_id,
@@ -262,7 +266,7 @@ class SwarmLifecycle:
             self._out,
             self._fork_new_stream("agent"),
             managers=config.managers,
-            local=config.address if self.manager is not None else None,
+            local=None if has_run_before and config.managers else local,
         )
         if self.config.gossip:
             entropy = self._fork_new_stream("networks")
@@ -273,6 +277,7 @@ class SwarmLifecycle:
         self._disk = {}
         self.agent.set_local_subnets(self._local_subnets)
         self.agent.boot()
+        self.agent.use_manager(local)
 
     def _build_node_description(self, credentials: Credentials) -> NodeDescription:
         configured = self.config.description

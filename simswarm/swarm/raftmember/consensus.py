@@ -57,12 +57,12 @@ from simswarm.swarm.raft import (
 )
 from simswarm.swarm.raft.membership import ConfChange, decode_change
 from simswarm.swarm.raftmember.group import (
-    CHANNELS,
     Capture,
     ConsensusListener,
     Group,
     GroupSettings,
     StateMachine,
+    choose_channels,
     decode_snapshot_content,
     diff_memberships,
     encode_members,
@@ -135,7 +135,7 @@ class Consensus:
         self._state_machine = state_machine
         self._owner = owner
         self.group = Group(settings.members)
-        self._channel_by_type = _all_datagrams if settings.datagrams else CHANNELS
+        self._channel_by_type = choose_channels(settings)
         self.keys: DataKeyManager | NoEncryption
         if settings.encrypted:
             self.keys = DataKeyManager(disk, settings.unlock, out, entropy.fork("keys"))
@@ -663,9 +663,6 @@ class Consensus:
         if self._is_forcing_new_cluster:
             return "new_cluster", None
         return ("no_quorum" if self.raw.raft.is_voter else "removed"), None
-
-
-_all_datagrams: Mapping[type, Channel] = dict.fromkeys(CHANNELS, Channel.DATAGRAM)
 
 
 def _is_log_consistent(on_disk: StoredLog, snapshot: Snapshot) -> bool:

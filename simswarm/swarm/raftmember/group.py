@@ -130,21 +130,26 @@ class GroupSettings(Value, frozen=True):
     """Send everything as datagrams, which may be lost, duplicated and reordered."""
     records: bool = True
     """Record commit and apply indexes in the trace."""
+    heartbeat_channel: Channel = Channel.HEARTBEAT
+    """The stream for heartbeats. On a separate one, they can overtake appends and votes."""
 
 
 SILENT_TICKS_LIMIT = 3
 """The number of ticks without a response after which a member counts as unreachable.
 Source: swarmkit manager/state/raft/transport/peer.go: a heartbeat a tick, and 2 s to deliver it."""
 
-CHANNELS: Mapping[type, Channel] = {
-    **dict.fromkeys(get_args(RaftMessage | TransportMessage), Channel.CONSENSUS),
-    LeaderHeartbeat: Channel.HEARTBEAT,
-    LeaderHeartbeatReply: Channel.HEARTBEAT,
-    ReadProbe: Channel.HEARTBEAT,
-    ReadProbeReply: Channel.HEARTBEAT,
-    SnapshotChunk: Channel.BULK,
-}
-"""The stream for each message type."""
+
+def choose_channels(settings: GroupSettings) -> Mapping[type, Channel]:
+    """Return the channel for each message type."""
+    types = get_args(RaftMessage | TransportMessage)
+    if settings.datagrams:
+        return dict.fromkeys(types, Channel.DATAGRAM)
+    heartbeats = (LeaderHeartbeat, LeaderHeartbeatReply, ReadProbe, ReadProbeReply)
+    return {
+        **dict.fromkeys(types, Channel.CONSENSUS),
+        **dict.fromkeys(heartbeats, settings.heartbeat_channel),
+        SnapshotChunk: Channel.BULK,
+    }
 
 
 class SnapshotContent(Value, frozen=True):
@@ -201,6 +206,7 @@ class Group:
         """Start with the members that the configuration lists at boot."""
         self.members: dict[RaftID, Member] = {}
         self.by_address: dict[Address, RaftID] = {}
+        self._current: tuple[Member, ...] = ()
         self._joined: dict[RaftID, Member] = {}
         """Members that were added since the group started."""
         self.removed: dict[RaftID, None] = {}
@@ -219,6 +225,7 @@ class Group:
             self.by_address.pop(known.address, None)
         self.members[member.raft_id] = member
         self.by_address[member.address] = member.raft_id
+        self._update_current_members()
 
     def change(self, before: Membership, change: ConfChange) -> Membership:
         """Apply a configuration change to the member list, and return the new configuration.
@@ -248,6 +255,7 @@ class Group:
         """Mark a member as removed, but keep its address so that it can be notified."""
         self.removed[raft_id] = None
         self._joined.pop(raft_id, None)
+        self._update_current_members()
 
     def build_snapshot_content(self) -> SnapshotContent:
         """Return snapshot content with the member list and an empty state machine state."""
@@ -275,7 +283,10 @@ class Group:
 
     def list_members(self) -> tuple[Member, ...]:
         """Return all members, in order of their Raft ids."""
-        return tuple(
+        return self._current
+
+    def _update_current_members(self) -> None:
+        self._current = tuple(
             self.members[raft_id] for raft_id in sorted(self.members) if raft_id not in self.removed
         )
 

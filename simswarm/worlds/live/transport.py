@@ -3,7 +3,7 @@
     A ── link (B, heartbeat) ──> connection ──> B: hello(A, heartbeat), frame, frame, …
     A ── link (B, consensus) ──> another connection
 
-There is one connection per peer, channel and direction, opened on demand, so that a large message
+There is one connection per peer, channel and direction, opened on demand, so that a snapshot
 never delays a heartbeat. Both ends first send a hello with their name and certificates. A joining
 node ("joiner") has no certificate yet, so peers could not verify a connection to it. It receives
 responses on the connection that it opened, under an address that exists only for this connection

@@ -60,7 +60,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant, Now
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.pki.verify import verify_peer
@@ -232,6 +232,11 @@ class Host:
         member = getattr(owner, "consensus", None)
         return member if isinstance(member, Consensus) else None
 
+    def list_raft_members(self) -> tuple[Member, ...]:
+        """Return the members of this node's Raft group; none unless it runs a manager."""
+        consensus = self.consensus
+        return () if consensus is None else consensus.group.list_members()
+
     @property
     def raft_progress(self) -> RaftProgress:
         """The progress of the running Raft member, or else its progress when it last crashed."""
@@ -246,6 +251,8 @@ class Host:
         assert self.node is None, "can't boot a node that is already up"
         shared = self._shared
         self.boot_number += 1
+        rules = get_version_rules(self.config.description.engine_version)
+        self.port.reconnects_on_demand = rules.reconnects_on_demand
         shared.network.on_node_booted(self.port)
         self.engine.machine.node = self.config.description
         self.engine.boot()

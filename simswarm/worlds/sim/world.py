@@ -90,6 +90,7 @@ class SimulatedWorld(World):
         decode_response: ResponseDecoder = codec.decode,
         hashes: bool = True,
         needs_acks: bool = True,
+        static_arp: bool = False,
     ) -> None:
         """Create an empty world.
 
@@ -102,6 +103,7 @@ class SimulatedWorld(World):
             decode_response: Decodes the replies to calls.
             hashes: If False, skip computing the execution digest, which saves time.
             needs_acks: If False, a one-way cut doesn't stall the streams in the other direction.
+            static_arp: If True, ARP entries never expire, as on the hosts of a live run.
         """
         self.seed = seed
         self.level = level
@@ -127,7 +129,14 @@ class SimulatedWorld(World):
         shared.fault_log = FaultLog(shared.recorder.record)
         shared.calls = Calls(env, decode_response)
         shared.https_servers = self.external_cas
-        shared.network = Network(env, entropy, self.profile, needs_acks=needs_acks)
+        shared.network = Network(
+            env,
+            entropy,
+            self.profile,
+            shared.recorder.record,
+            needs_acks=needs_acks,
+            static_arp=static_arp,
+        )
 
         self.message_tap: MessageTap | None = None
         """Records messages at level full."""
@@ -222,6 +231,7 @@ class SimulatedWorld(World):
         host.service_time = service_time
         if self._runs_swarm:
             host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
+            host.port.list_raft_members = host.list_raft_members
         host.engine.machine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
@@ -410,6 +420,14 @@ class SimulatedWorld(World):
     def compute_network_drain_time(self) -> Duration:
         """Return the time until all in-flight control-plane frames arrive or are retransmitted."""
         return self._shared.network.backlog()
+
+    def list_delayed_connections(self) -> list[tuple[str, str]]:
+        """Return the source and target of each managers' connection that only awaits its retry."""
+        return [
+            (connection.source.name, connection.target.name)
+            for connection in self._shared.network.manager_connections
+            if connection.is_delayed
+        ]
 
     def drop_datagrams(self) -> None:
         """Drop all datagrams in flight."""

@@ -296,6 +296,10 @@ class WorkStaysWithinBounds(TimedCheck):
             return  # a heartbeat that is a little late may cause an election
         if any(node.spec.role != node.role for node in self.history.nodes.values()):
             return  # a leader that is being demoted transfers leadership
+        reconnected_at = self.disturbances.reconnected_at
+        if reconnected_at is not None and self.clock() - reconnected_at < timeout:
+            self.exempt(Quirk.RETURNING_MANAGER_DEPOSES_LEADER)
+            return
         # Detecting a fault can take two election timeouts, each randomized up to twice its length.
         if (
             self.clock() - self.disturbances.fault_free_since()

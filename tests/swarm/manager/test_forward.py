@@ -47,13 +47,13 @@ def test_a_follower_forwards_a_message_with_its_origin():
     ]
 
 
-def test_heartbeats_keep_their_own_stream_both_ways():
+def test_a_heartbeat_is_relayed_and_its_response_keeps_its_own_stream():
     managers = ManagerGroup()
     managers.send_message("w1", "m2", BEAT)
     relayed = [
         send for name, send in managers.sent if isinstance(codec.decode(send.frame), ToLeader)
     ]
-    assert [send.channel for send in relayed] == [Channel.HEARTBEAT]
+    assert [send.channel for send in relayed] == [Channel.RELAY]
     out = Outbox(codec.encode, Now(0, 0))
     send_to_agent(out, Route("w1", "m2"), HeartbeatReply("session-1", 5), Channel.HEARTBEAT)
     (reply,) = out.drain()

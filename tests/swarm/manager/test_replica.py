@@ -314,14 +314,14 @@ def test_requests_are_cluster_unique():
     )
 
 
-def test_heartbeats_have_a_stream_of_their_own():
+def test_heartbeats_share_the_stream_of_appends_and_votes():
     managers = ManagerGroup()
     managers.sent.clear()
     managers.advance(3 * SECOND)
     kinds = {(type(codec.decode(send.frame)).__name__, send.channel) for _, send in managers.sent}
     assert kinds == {
-        ("LeaderHeartbeat", Channel.HEARTBEAT),
-        ("LeaderHeartbeatReply", Channel.HEARTBEAT),
+        ("LeaderHeartbeat", Channel.CONSENSUS),
+        ("LeaderHeartbeatReply", Channel.CONSENSUS),
     }
 
 

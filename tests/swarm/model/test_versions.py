@@ -13,7 +13,9 @@ CARD = ROOT / "docs" / "model-card.md"
 
 def test_rules_follow_the_version_of_the_engine() -> None:
     assert get_version_rules("20.10") == get_version_rules("20.10.24") == Rules()
-    assert get_version_rules("23.0.1") == Rules(cluster_volumes=True, new_capabilities=True)
+    assert get_version_rules("23.0.1") == Rules(
+        cluster_volumes=True, new_capabilities=True, reconnects_on_demand=True
+    )
     assert get_version_rules("23").remove_tasks_of_removed_jobs, "23 is the newest 23"
     assert not get_version_rules("25.0.2").accept_larger_counts
     assert get_version_rules("25.0.3").accept_larger_counts

@@ -62,7 +62,14 @@ class Wires:
 
     def __init__(self, *names, profile=None, seed=1, zones=None, needs_acks=True):
         self.env = SimEnvironment()
-        self.network = Network(self.env, Entropy(seed), profile or perfect(), needs_acks=needs_acks)
+        self.records = []
+        self.network = Network(
+            self.env,
+            Entropy(seed),
+            profile or perfect(),
+            lambda *record: self.records.append(record),
+            needs_acks=needs_acks,
+        )
         self.ends = {}
         for name in names:
             end = self.ends[name] = End(self.env, name)

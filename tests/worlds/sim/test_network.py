@@ -116,7 +116,7 @@ def test_a_message_to_an_unknown_node_leads_to_peer_lost():
 def test_nothing_crosses_a_cut_link_and_the_sender_learns_after_a_timeout():
     wires = Wires("a", "b")
     wires.network.faults.partition([["a"], ["b"]])
-    for channel in set(STREAM_TIMEOUT) - {Channel.CALLS}:
+    for channel in STREAM_TIMEOUT:
         patience = STREAM_TIMEOUT[channel]
         wires.send("a", "b", b"x", channel)
         wires.run(patience)
@@ -124,19 +124,6 @@ def test_nothing_crosses_a_cut_link_and_the_sender_learns_after_a_timeout():
         wires.run(1)
         assert wires["a"].told.pop() == (wires.env.now - 1, "lost", "b", channel)
     assert wires["b"].got == []
-
-
-def test_silence_drops_calls_one_by_one_and_breaks_no_stream():
-    wires = Wires("a", "b")
-    fault = wires.network.faults.partition([["a"], ["b"]])
-    wires.send("a", "b", b"1", Channel.CALLS)
-    wires.run(15 * SECOND)
-    wires.send("a", "b", b"2", Channel.CALLS)
-    wires.run(6 * SECOND)
-    wires.network.faults.heal(fault)
-    wires.run(10 * SECOND)
-    assert wires["b"].frames == [b"2"]
-    assert wires["a"].told == []
 
 
 def test_frames_on_the_wire_when_the_link_is_cut_do_not_arrive():

@@ -46,6 +46,10 @@ ARP_EXPIRY = (8 * SECOND, 53 * SECOND)
 """The range of times for which Linux keeps the address of a silent neighbour. Source: an entry is
 valid for up to 45 s (1.5 base_reachable_time), then for delay_first_probe_time and three probes.
 """
+ARP_EXPIRY_IN_USE = (23 * SECOND, 53 * SECOND)
+"""The same range if TCP has just confirmed the entry, which is then valid for at least 15 s."""
+ARP_TIMEOUT: Duration = 3 * SECOND
+"""The time after which an unknown address is unreachable. Source: Linux mcast_solicit."""
 ARP_INTERVAL: Duration = SECOND
 """Time between requests for an unknown address. Source: Linux retrans_time."""
 SLOW_LATENCY: Duration = 10 * MILLISECOND
@@ -83,6 +87,8 @@ class Link:
         self.cut = False
         self.stalls_streams = False
         """True if this direction is cut, or the one that must carry TCP's acknowledgements."""
+        self.uses_arp = False
+        """True if the source asks for the target's address, and so notices when it is gone."""
         self._silent_since: Instant | None = None
         self.arp_resolved_at: Instant = 0
         """The time at which ARP resolves the target's address again after a long partition."""
@@ -147,6 +153,11 @@ class Link:
             self._held = deque()
             for flow, frame in held:
                 flow.on_frame_released(frame)
+
+    @property
+    def is_silent(self) -> bool:
+        """True if the link uses ARP, and a cut blocks even that."""
+        return self._silent_since is not None
 
     def set_silent(self, now: Instant, *, is_silent: bool) -> None:
         """Track whether the target is unreachable even by ARP, to model ARP cache expiry."""

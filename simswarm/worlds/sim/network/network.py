@@ -22,9 +22,11 @@ from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.network.connection_pool import ConnectionPool, Record
 from simswarm.worlds.sim.network.faults import HEALTHY, LINK_KINDS, LinkKind, NetworkFaults
 from simswarm.worlds.sim.network.gossip_connections import GossipConnections
 from simswarm.worlds.sim.network.links import LOOPBACK, Link
+from simswarm.worlds.sim.network.manager_connection import MANAGER_CHANNELS, ManagerStream
 from simswarm.worlds.sim.network.profiles import Profile
 from simswarm.worlds.sim.network.streams import (
     Datagrams,
@@ -49,7 +51,7 @@ class _ConnectionLost(Value, frozen=True):
 
 
 def _get_link_kind(channel: Channel) -> LinkKind:
-    return "gossip" if channel >= Channel.GOSSIP else "raft"
+    return "gossip" if channel in (Channel.GOSSIP, Channel.GOSSIP_STREAM) else "raft"
 
 
 def _list_incoming_streams(port: Port) -> list[Stream]:
@@ -60,12 +62,21 @@ class Network:
     """The simulated network between all nodes, with its ports, links and streams."""
 
     def __init__(
-        self, env: SimEnvironment, entropy: Entropy, profile: Profile, *, needs_acks: bool = True
+        self,
+        env: SimEnvironment,
+        entropy: Entropy,
+        profile: Profile,
+        record: Record,
+        *,
+        needs_acks: bool = True,
+        static_arp: bool = False,
     ) -> None:
         """Create a network without nodes.
 
         With `needs_acks`, a one-way cut stalls the streams in both directions, as it does in TCP.
+        With `static_arp`, the nodes' ARP entries never expire.
         """
+        self._static_arp = static_arp
         self._needs_acks = needs_acks
         self._env = env
         self._entropy = entropy
@@ -74,6 +85,7 @@ class Network:
         self._ports: dict[str, Port] = {}
         self._links: dict[tuple[str, str, str], Link] = {}
         """By source, target and kind."""
+        self.manager_connections = ConnectionPool(env, entropy, self._ports, self.link, record)
         self._has_been_slow = False
         """True once any link was slow."""
         self.tap: Tap | None = None
@@ -88,6 +100,8 @@ class Network:
 
     def send(self, source: Port, target: str, channel: Channel, frame: bytes) -> None:
         """Send a frame from a running node."""
+        if channel is Channel.CONSENSUS and source.list_raft_members:
+            self.manager_connections.follow_membership(source)
         flow = source.outgoing[channel].get(target)
         if flow is None:
             flow = self._open_flow(source, target, channel)
@@ -119,8 +133,12 @@ class Network:
         else:
             if channel is Channel.GOSSIP_STREAM:
                 flow = GossipConnections(self._env, source, target, self.tap)
+            elif channel in MANAGER_CHANNELS and source.list_raft_members:
+                connection = self.manager_connections.connect(source, target)
+                flow = ManagerStream(self._env, connection, channel, self.tap)
             else:
-                flow = Stream(self._env, source, target, channel, self.tap)
+                incarnation = source.get_peer_incarnation(target, channel)
+                flow = Stream(self._env, source, target, channel, self.tap, incarnation)
             flow.back = self.link(target, source, _get_link_kind(channel))
             target.incoming[source.name, channel] = flow
         flow.link = self.link(source, target, _get_link_kind(channel))
@@ -159,7 +177,8 @@ class Network:
             self._needs_acks and self.faults.condition(link.target, link.source, link.kind).cut
         )
         self._has_been_slow |= link.is_slow
-        is_silent = link.cut and not is_routed and self._is_all_traffic_blocked(link)
+        link.uses_arp = not (is_routed or self._static_arp)
+        is_silent = link.cut and link.uses_arp and self._is_all_traffic_blocked(link)
         link.set_silent(self._env.now, is_silent=is_silent)
 
     def _is_all_traffic_blocked(self, link: Link) -> bool:
@@ -177,6 +196,7 @@ class Network:
         port.running = port.powered = True
         port.chain = port.trust = b""
         port.incarnation += 1
+        self.manager_connections.on_paths_changed()
         for stream in list(port.incoming.values()):
             stream.release()
 
@@ -192,6 +212,7 @@ class Network:
                 if isinstance(flow, TcpFlow):
                     flow.abandon()
             flows.clear()
+        self.manager_connections.on_node_crashed(port)
         for (name, channel), at in closing.items():
             peer = self._ports[name]
             lost = _ConnectionLost(name, peer.incarnation, port.name, channel, port.incarnation)
@@ -209,6 +230,9 @@ class Network:
                     closing[flow.target.name, flow.channel] = flow.tail
         for stream in _list_incoming_streams(port):
             closing.setdefault((stream.source.name, stream.channel), 0)
+        for connection in self.manager_connections:
+            if connection.target is port:  # An idle connection has no stream.
+                closing.setdefault((connection.source.name, Channel.CONSENSUS), 0)
         arrivals = {}
         for (name, channel), tail in closing.items():
             link = self.link(port, self._ports[name])
@@ -231,6 +255,8 @@ class Network:
             flow = peer.outgoing[lost.channel].get(lost.name)
             if isinstance(flow, Stream) and flow.incarnation != gone.incarnation:
                 flow.close()
+            if lost.channel is Channel.CONSENSUS:
+                self.manager_connections.on_closed_by_peer(peer, gone)
         peer.receiver.on_stream_lost(lost.name, lost.channel)
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
@@ -254,7 +280,10 @@ class Network:
         streams = (
             stream for port in self._ports.values() for stream in _list_incoming_streams(port)
         )
-        ends = (max(stream.tail, stream.resent_at) for stream in streams)
+        ends = [max(stream.tail, stream.resent_at) for stream in streams]
+        ends += [
+            connection.timer_due for connection in self.manager_connections if connection.is_delayed
+        ]
         return max(0, max(ends, default=0) - self._env.now)
 
     def drop_datagrams(self) -> None:
@@ -273,6 +302,7 @@ class Network:
     def _refresh_all_links(self) -> None:
         for link in self._links.values():
             self._refresh_link(link)
+        self.manager_connections.on_paths_changed()
         for port in self._ports.values():
             for stream in list(port.incoming.values()):
                 stream.release()

@@ -7,10 +7,8 @@ A stream is FIFO per (source, target, channel). Frames that a lossy link loses a
 the retransmission timeout (RTO), which doubles each time; later frames wait behind them. On a cut
 link, or towards a host without power, frames are held. If the path opens again, they leave at TCP's
 next retransmission; if the oldest frame waits longer than the channel's timeout, the stream breaks.
-Streams of the channel CALLS don't break: gRPC abandons a call at its deadline and leaves the
-connection to TCP, which keeps it for a quarter of an hour. A frame that is too large for its link
-(an MTU black hole) blocks its stream in the same way. A link with `hold` is different: neither end
-sees an error, and all frames arrive late.
+A frame that is too large for its link (an MTU black hole) blocks its stream in the same way. A link
+with `hold` is different: neither end sees an error, and all frames arrive late.
 
 A sender that gets no acknowledgements stops sending, so a cut in either direction stalls the
 streams in both. Datagrams still flow in the direction that isn't cut.
@@ -39,7 +37,8 @@ Simplified: on an open path, opening a connection takes no time. Without an ARP 
 lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are never lost or
 delayed, except by a cut.
 Link faults are tracked in `faults.py`, and streams are opened in `network.py`. Gossip has no
-lasting streams: see `gossip_connections.py`.
+lasting streams: see `gossip_connections.py`. Between the managers of a swarm, a connection outlives
+its streams and times their retransmissions: see `manager_connection.py`.
 """
 
 from __future__ import annotations
@@ -51,6 +50,7 @@ from typing import Protocol
 
 from simswarm.swarm.base.effects import DATAGRAMS, STREAM_QUEUE_LIMIT, Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.pki.verify import NOT_VERIFIED
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -70,6 +70,7 @@ STREAM_TIMEOUT: dict[Channel, Duration] = {
     Channel.CONSENSUS: SEND_TIMEOUT,
     Channel.HEARTBEAT: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
     Channel.CONTROL: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
+    Channel.RELAY: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
     Channel.BULK: SEND_TIMEOUT,
     Channel.CALLS: 20 * SECOND,  # moby daemon/cluster/cluster.go: swarmRequestTimeout
     Channel.GOSSIP_STREAM: 10 * SECOND,  # memberlist config.go: TCPTimeout
@@ -85,8 +86,8 @@ DATAGRAM_BACKLOG: Duration = 100 * MILLISECOND
 """A throttled link drops datagrams that would have to wait longer than this."""
 _SESSION = (Channel.CONTROL, Channel.HEARTBEAT)
 """Channels of the connection that an agent opens for a session and closes when a call on it
-times out. The others share the connection that swarmkit's raft keeps to each member, which only
-TCP ends. Source: swarmkit agent/session.go, manager/state/raft/transport.
+times out. In tests of Raft alone, the others share a second connection.
+Source: swarmkit agent/session.go.
 """
 _UNOPENED = -1
 _RESET = -2
@@ -132,6 +133,10 @@ class Port:
         """True if the host has power, so that its kernel responds even if no process runs."""
         self.queue_for_peer: Callable[[Stream, bytes], bool] | None = None
         """Hook that queues Raft frames on slow links, and returns True if it did so."""
+        self.list_raft_members: Callable[[], tuple[Member, ...]] | None = None
+        """Hook that lists the members of the node's Raft group; None unless the node runs Swarm."""
+        self.reconnects_on_demand = True
+        """False if the node reopens a lost connection to a manager even with nothing to send."""
         self.outgoing: list[dict[str, Flow]] = [{} for _ in Channel]
         """The outgoing flows, by channel and target."""
         self.incoming: dict[tuple[str, int], TcpFlow] = {}
@@ -281,7 +286,13 @@ class Stream(TcpFlow):
     """An ordered stream of frames from one node to another on one channel."""
 
     def __init__(
-        self, env: SimEnvironment, source: Port, target: Port, channel: Channel, tap: Tap | None
+        self,
+        env: SimEnvironment,
+        source: Port,
+        target: Port,
+        channel: Channel,
+        tap: Tap | None,
+        incarnation: int,
     ) -> None:
         super().__init__(env, source, target, channel, tap)
         self._arrive = self._on_frame_arrival
@@ -290,7 +301,7 @@ class Stream(TcpFlow):
         """Arrival time of the last frame on the wire."""
         self.resent_at: Instant = 0
         """The time at which held frames are, or last were, sent again."""
-        self.incarnation = source.get_peer_incarnation(target, channel)
+        self.incarnation = incarnation
         """The incarnation of the target process. Any other process responds with a reset."""
         self._has_delivered = False
         """True once a frame has arrived on this stream."""
@@ -453,20 +464,10 @@ class Stream(TcpFlow):
         self._requeued_count += 1
 
     def _start_hold_timeouts(self, frame: bytes) -> None:
-        if self.channel is Channel.CALLS:
-            self._env.call_in(self._timeout, self._on_held_frame_expired, frame)
-        if self._held:
-            return
-        self._held_since = self._env.now
-        self._requeued_count = 0
-        if self.channel is not Channel.CALLS:
+        if not self._held:
+            self._held_since = self._env.now
+            self._requeued_count = 0
             self._env.call_in(self._timeout, self._on_timeout, self._held_since)
-
-    def _on_held_frame_expired(self, frame: bytes) -> None:
-        if frame in self._held:
-            self._held.remove(frame)
-            self._requeued_count = max(0, self._requeued_count - 1)
-            self._drop_frame(frame, "too late")
 
     def _on_timeout(self, since: Instant) -> None:
         if self._held and self._held_since == since and not self.broken:

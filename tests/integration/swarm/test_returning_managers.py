@@ -1,0 +1,41 @@
+"""A manager that returns from an outage can cause an election."""
+
+import pytest
+
+import simswarm
+from simswarm.report.story.story import Story
+from simswarm.runner.state.quirks import Quirk
+
+SWARM = "simswarm: 1\ncluster: {managers: 3, workers: 0, node: {boot: 1s}}\n"
+
+
+@pytest.mark.parametrize(
+    ("fault", "verdict", "names_quirk"),
+    [
+        ("crash: m2, for: 30s", "fail", True),
+        ("crash: m2, for: 22s", "pass", False),  # It is back just before a retransmission.
+        ("crash: {target: m2, graceful: true}, for: 30s", "pass", False),
+        ("partition: [[m2]], for: 30s", "fail", False),  # It has campaigned during the cut.
+    ],
+)
+def test_a_follower_deposes_the_leader_if_it_is_back_long_before_a_retry(
+    fault, verdict, names_quirk
+):
+    # Without `until`, the run itself must wait for the retry.
+    events = f"events: [{{at: 1s, {fault}}}]\n"
+    run = simswarm.run(SWARM + events + "expect: [{raft: {leader_changes: 0}}]", seed=1)
+    assert run.result["verdict"] == verdict
+    story = " ".join(line.text for line in Story().tell(run._records))
+    assert (Quirk.RETURNING_MANAGER_DEPOSES_LEADER.label in story) == names_quirk
+
+
+@pytest.mark.slow
+def test_a_restarted_managers_agent_first_connects_to_any_manager():
+    scenario = SWARM + "events: [{at: 1s, crash: m2, for: 1s}]\nuntil: 8s"
+    managers = {
+        record.get("manager")
+        for seed in range(1, 13)
+        for record in simswarm.run(scenario, seed=seed)._records
+        if (record.kind, record.node) == ("agent.session", "m2") and record.t > 1
+    }
+    assert managers == {"m1", "m2", "m3"}
