@@ -28,8 +28,7 @@ _RELEASES = (
     *("29.0.4", "29.1.5", "29.2.1", "29.3.1", "29.4.3", "29.5.3", "29.6.2", "29.7.2"),
     "29.8.2",
 )
-"""The last release tag of each series in moby/moby, oldest first; for 20.10, the recorded release.
-"""
+"""The last release tag of each modeled series, oldest first; for 20.10, the recorded release."""
 
 
 class Rules(Value, frozen=True):

@@ -133,7 +133,7 @@ steps:
       ran: curl .*:8080\b
       output: Hello from web
     explanation: >-
-      A node forgets the tasks of every node that it considers dead, so all requests went to the
+      A node stops routing to every node that it considers dead, so all requests went to the
       surviving tasks. But without a manager, nobody replaces what was lost.
 conclusion: >-
   Nodes ping each other, ask others for help before they suspect a node, and give a suspect time to
