@@ -73,9 +73,16 @@ def _has_later_cycle(run: Run, time: float) -> bool:
 
 
 def check_table(scenario: Document, run: Run, random: Random) -> Iterator[str]:
-    """Compare each passing count with the history from which the table of services is drawn."""
+    """Compare each passing count with the history from which the table of services is drawn.
+
+    Likewise, compare a pass without leader changes with the leader that the result names.
+    """
     entries = {entry["name"]: entry for entry in scenario["expect"]}
     for result in run.expectations:
+        if (result.kind, result.verdict, result.measured) == ("raft", "pass", 0):
+            window = entries[result.name]["raft"].get("during", "end")
+            if window.endswith("end") and not run.result["raft"]["leader"]:
+                yield f"{result.name} passes without a leader change, but no leader is left"
         if result.verdict != "pass" or result.kind not in ("running", "spread", "placement"):
             continue
         check = entries[result.name][result.kind]

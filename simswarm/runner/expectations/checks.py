@@ -451,19 +451,39 @@ class UpdateStateChecker(EventuallyChecker):
 
 
 class RaftStabilityChecker(AlwaysChecker):
-    """Checks that leader changes and lost committed entries don't exceed their limits."""
+    """Checks that leader changes and lost committed entries don't exceed their limits.
+
+    A leader change counts as soon as the swarm has no leader, because no successor may ever win.
+    """
 
     _lost_before = _lost = 0
     _doubt = ""
+    _is_leaderless = False
+    """True if the swarm had lost its leader at the latest evaluation in the window."""
+    _leader_without_quorum = ""
+    """The leader that had no quorum at that time, unless it has regained one since."""
+    _election_count = 0
+    """The number of elections that had been won by that time."""
+
+    def observe(self, now: Instant) -> None:
+        """Also follow a leader without a quorum beyond the window, since it may stay in office."""
+        super().observe(now)
+        is_same_leader = len(self.view.truth.leader_changes) == self._election_count
+        if self._leader_without_quorum and is_same_leader and self.view.has_working_leader():
+            self._leader_without_quorum = ""
 
     def evaluate(self, now: Instant) -> None:
-        """Count the committed entries that were lost in the window."""
+        """Count the committed entries that were lost in the window, and check the leader."""
         lost = self.view.committed_lost
         if not self.has_evaluated:
             self.has_evaluated = True
             self._lost_before = lost
         self._lost = max(self._lost, lost - self._lost_before)
         self._doubt = self._explain_unverified_log()
+        truth = self.view.truth
+        self._election_count = len(truth.leader_changes)
+        self._is_leaderless = self._election_count > 0 and not truth.leader
+        self._leader_without_quorum = "" if self.view.has_working_leader() else truth.leader
 
     def _explain_unverified_log(self) -> str:
         """Return the reason why a quorum may no longer have the committed entries, or ""."""
@@ -476,8 +496,29 @@ class RaftStabilityChecker(AlwaysChecker):
         return ""
 
     def explain_doubtful_pass(self) -> str:
-        """Return a reason if the only copies of some entries may be gone without a trace."""
-        return "" if self.check.committed_lost is None else self._doubt
+        """Return a reason if entries, or one leader too many, may be lost without a trace yet."""
+        if self.check.committed_lost is not None and self._doubt:
+            return self._doubt
+        leader = self._leader_without_quorum
+        if leader and self._count_leader_changes()[0] == self.check.leader_changes:
+            return f"{leader} still led when the window ended, but without a quorum"
+        return ""
+
+    def _count_leader_changes(self) -> tuple[int, str]:
+        """Return the number of leader changes in the window, and a description."""
+        wins = self.view.truth.leader_changes
+        times = [win.at for win in wins if win.at > 0 and self.is_open(win.at)]
+        ignored = sum(at in self.view.split_brain.rival_elections for at in times)
+        # A live run can learn of an election in the window after the window has ended.
+        is_replaced = any(self.is_open(win.at) for win in wins[self._election_count :])
+        unfinished = 1 if self._is_leaderless and not is_replaced else 0
+        changes = len(times) - ignored + unfinished
+        description = plural(changes, "leader change")
+        if unfinished:
+            description += ", counting a leader that was lost and not replaced"
+        if ignored:
+            description += f", not counting {ignored} among the abandoned managers"
+        return changes, description
 
     def _count_against_limits(self) -> list[tuple[int, int, str]]:
         """Return the count, the maximum and a description for each configured limit."""
@@ -488,13 +529,7 @@ class RaftStabilityChecker(AlwaysChecker):
             description = f"{entries} lost" if lost else "nothing was lost"
             counts.append((lost, self.check.committed_lost, description))
         if self.check.leader_changes is not None:
-            wins = self.view.truth.leader_changes
-            times = [win.at for win in wins if win.at > 0 and self.is_open(win.at)]
-            ignored = sum(at in self.view.split_brain.rival_elections for at in times)
-            changes = len(times) - ignored
-            description = plural(changes, "leader change")
-            if ignored:
-                description += f", not counting {ignored} among the abandoned managers"
+            changes, description = self._count_leader_changes()
             counts.append((changes, self.check.leader_changes, description))
         return counts
 

@@ -1,4 +1,4 @@
-"""Verdicts and stories about leaders that step down at once, and about interrupted updates."""
+"""Verdicts and stories about leaders that are lost or step down, and about interrupted updates."""
 
 from __future__ import annotations
 
@@ -32,6 +32,30 @@ def test_a_leader_that_steps_down_at_once_does_not_count(within, verdict):
     assert elected.verdict == verdict
     assert elected.measured == pytest.approx(lasting["at"] - 5)
     assert f"won term {brief['term']}" in elected.message
+
+
+@pytest.mark.parametrize(
+    ("fault", "window", "verdicts"),
+    [
+        ("crash: [m2, m3]", "0s..end", ["fail", "pass"]),
+        ("crash: [m1, m2]", "f..end", ["fail", "pass"]),
+        ("crash: [m1, m2]", "10s..20s", ["fail", "pass"]),
+        ("crash: m1", "0s..5s", ["fail", "pass"]),
+        ("crash: m1", "0s..end", ["fail", "pass"]),
+        ("crash: m1", "0s..f", ["pass", "pass"]),
+        ("pause: [m1, m2]", "0s..end", ["undecided", "pass"]),
+        ("partition: [[m1]]", "0s..5s", ["undecided", "pass"]),
+        ("partition: [[m1]], for: 2s", "f", ["pass", "pass"]),
+    ],
+)
+def test_a_lost_leader_is_one_change_with_or_without_a_successor(fault, window, verdicts):
+    run = simswarm.run(
+        "simswarm: 1\nuntil: 40s\ncluster: {managers: 3, workers: 0}\n"
+        f"events: [{{id: f, at: 2s, {fault}}}]\nexpect:\n"
+        f"- raft: {{leader_changes: 0, during: {window}}}\n"
+        f"- raft: {{leader_changes: 1, during: {window}}}\n"
+    )
+    assert [result.verdict for result in run.expectations] == verdicts
 
 
 def run_update_with_scale(at):
