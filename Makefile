@@ -28,7 +28,7 @@ LONGER_TESTS = $(PARALLEL) -m "not quick and not soak" -rs --durations 10 $(REAL
 
 .PHONY: always demo play test test-long determinism soak lint lint-js format-js \
   docs coverage mutation fuzz bench \
-  site figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
+  site figures notebooks update release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
@@ -132,6 +132,14 @@ figures: $(VENV)/.test
 # Generate notebooks/NAME.ipynb, including its outputs, from notebooks/NAME.py.
 notebooks: $(VENV)/.test
 	$(BIN)/python -m tools.notebooks
+
+# After a change to the model, regenerate the digests, stories, notebooks and quoted output.
+# The pages come last, because a changed verdict fails. Several tests write to the same page,
+# so they run one at a time.
+update: $(VENV)/.test
+	$(BIN)/python -m tests.digests --update
+	$(MAKE) notebooks
+	SIMSWARM_UPDATE=1 $(BIN)/python -m pytest -m quotes -rfs tests
 
 # Build a wheel and an sdist in dist/, and check both with the oldest and newest supported Python.
 # Name interpreters that aren't on the PATH: make release PYTHONS=/opt/python/bin/python3.15

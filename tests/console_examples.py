@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import difflib
 import io
+import os
 import re
 import shlex
 import subprocess
@@ -13,8 +15,12 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from simswarm.cli.app import run
+from tests.quotes import explain_refusal, is_quote_of, rewrite_quote
 
+UPDATE_VARIABLE = "SIMSWARM_UPDATE"
+"""The environment variable that `make update` sets to 1."""
 CONSOLE_BLOCK = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
+EXAMPLE = re.compile(r"^\$ (?P<command>.*)\n(?P<output>(?:(?!\$ ).*\n)*)", re.MULTILINE)
 FAILURE = re.compile(
     r"FAIL|^\d+ failed| error\[[a-z]| no in \d+:|lesson is incomplete", re.MULTILINE
 )
@@ -26,18 +32,25 @@ class Example(NamedTuple):
 
     command: str
     output: str
+    page: Path
+    position: int
+    """The number of earlier examples on the page, which may have the same command."""
 
     @property
     def needs_docker(self) -> bool:
         return self.command.startswith("simswarm live ")
 
 
-def find_examples(page: str) -> list[Example]:
+def find_examples(page: Path) -> list[Example]:
     return [
-        Example(*text.split("\n", 1))
-        for block in CONSOLE_BLOCK.findall(page)
-        for text in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]
+        Example(match["command"], match["output"], page, position)
+        for position, match in enumerate(_match_examples(page.read_text("utf-8")))
     ]
+
+
+def _match_examples(text: str) -> list[re.Match[str]]:
+    blocks = CONSOLE_BLOCK.finditer(text)
+    return [match for block in blocks for match in EXAMPLE.finditer(text, *block.span(1))]
 
 
 def expand_wildcard(word: str) -> list[str]:
@@ -62,15 +75,23 @@ def check_example(example: Example) -> str:
         command = [sys.executable, *module, *arguments]
         process = subprocess.run(command, capture_output=True, text=True, check=False)
         code, output = process.returncode, process.stdout
+    expected_code = 1 if FAILURE.search(example.output) else 0
+    assert code == expected_code, f"`{example.command}` exited with {code}:\n{output}"
     check_output(example, output)
-    assert code == (1 if FAILURE.search(example.output) else 0), example.command
     return output
 
 
 def check_output(example: Example, output: str) -> None:
-    """Assert that an example quotes this output."""
-    pattern = "".join(
-        r"(?:.*\n)*" if line == "…" else re.escape(line).replace("…", ".*") + r"\n"
-        for line in example.output.splitlines()
-    )
-    assert re.fullmatch(pattern, output), output
+    """Assert that an example quotes this output. During `make update`, correct its page instead."""
+    if is_quote_of(example.output, output):
+        return
+    quote = rewrite_quote(example.output, output)
+    assert is_quote_of(quote, output), output
+    diff = "\n".join(difflib.ndiff(example.output.splitlines(), quote.splitlines()))
+    details = f"{example.page}\n$ {example.command}\n{diff}"
+    refusal = explain_refusal(example.output, quote)
+    assert refusal is None, f"{refusal}; correct by hand: {details}\n\nFull output:\n{output}"
+    assert os.environ.get(UPDATE_VARIABLE) == "1", f"run `make update` to correct {details}"
+    text = example.page.read_text("utf-8")
+    start, end = _match_examples(text)[example.position].span("output")
+    example.page.write_text(text[:start] + quote + text[end:], "utf-8", newline="\n")

@@ -25,12 +25,13 @@ def test_an_example_file_passes(path):
     assert run.verdict == "pass", run.result["expectations"]
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_page_on_networks_quotes_what_its_examples_print(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     write_examples(PAGE, tmp_path)
-    examples = find_examples(PAGE.read_text())
+    examples = find_examples(PAGE)
     assert examples
     for example in examples:
         check_example(example)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from simswarm import lab
-from tests.console_examples import find_examples
+from tests.console_examples import check_output, find_examples
 from tools.pictures import ROOT, write_examples
 
 GUIDE = ROOT / "docs/how-to/lab.md"
@@ -20,15 +20,15 @@ def run_module(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True)
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_first_node_has_the_quoted_bug_and_the_described_fix_works(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_examples(GUIDE, tmp_path)
-    example = find_examples(GUIDE.read_text())[0]
+    example = find_examples(GUIDE)[0]
     hunt = run_module(*example.command.split())
     assert hunt.returncode == 1
-    for line in example.output.splitlines():
-        assert line.removesuffix("…") in hunt.stdout
+    check_output(example, hunt.stdout)
     assert "outcome = lab.run_plan(Node, plan, hash_seed=" in hunt.stdout
     node = Path("node.py")
     node.write_text(node.read_text().replace("(id, output)", "(id, output, durable=True)"))

@@ -25,12 +25,13 @@ from tools.pictures import ROOT, write_examples
 DOCS = ROOT / "docs"
 README_SWEEP = [
     example
-    for example in find_examples((ROOT / "README.md").read_text())
+    for example in find_examples(ROOT / "README.md")
     if example.command.startswith(("simswarm sweep ", "simswarm plot "))
 ]
 """The guide to sweeps has the same commands, so its test checks these examples too."""
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
@@ -49,7 +50,7 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     write_examples(ROOT / name, tmp_path)
     page = (ROOT / name).read_text()
-    examples = find_examples(page)
+    examples = find_examples(ROOT / name)
     assert len(examples) == page.count("\n$ ") > 0
     for example in examples:
         # tests/live/test_readme.py runs those that need Docker.
@@ -59,24 +60,26 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert run(["view", "last", "--out", "run.html"]) == 0
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     page = DOCS / "how-to/strategies.md"
     write_examples(page, tmp_path)
-    run_example, explain_example = find_examples(page.read_text())
+    run_example, explain_example = find_examples(page)
     check_example(run_example)
     check_example(explain_example)
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_sweeps_print_what_their_guide_and_the_readme_quote(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     page = DOCS / "how-to/sweep.md"
     write_examples(page, tmp_path)
-    examples = find_examples(page.read_text())
+    examples = find_examples(page)
     assert len(examples) == page.read_text().count("\n$ ") > 0
     outputs = {example.command: check_example(example) for example in examples}
     scenario = (tmp_path / "outage.yaml").read_text()
@@ -92,12 +95,13 @@ def test_the_sweeps_print_what_their_guide_and_the_readme_quote(tmp_path, monkey
             load_scenario("outage.yaml", {path: yaml.safe_load(value)})
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_recipes_for_experiments_print_what_their_guide_quotes(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     page = DOCS / "how-to/experiments.md"
     write_examples(page, tmp_path)
-    examples = find_examples(page.read_text())
+    examples = find_examples(page)
     assert len(examples) == page.read_text().count("```python") > 0
     for example in examples:
         runpy.run_path(example.command.removeprefix("python "), run_name="__main__")

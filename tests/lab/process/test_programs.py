@@ -21,6 +21,7 @@ from simswarm.lab.planning import PlanOptions, generate_plan_for_seed
 from simswarm.lab.process.seam import _build_dispatching_class
 from simswarm.lab.recorder import record
 from simswarm.lab.run import NodeUnderTest
+from tests.console_examples import check_output, find_examples
 from tests.paths import ROOT
 from tools.foreign.rafts import PROGRAMS, hunt
 from tools.foreign.server import CORRECT
@@ -241,6 +242,7 @@ def test_the_command_reports_its_result_by_the_exit_code(
     assert text in json.dumps(json.loads(capsys.readouterr().out))
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_how_to_finds_a_lost_write_in_pysyncobj(tmp_path):
     def python(*words):
@@ -248,16 +250,16 @@ def test_the_how_to_finds_a_lost_write_in_pysyncobj(tmp_path):
         command = [sys.executable, "-m", *words]
         return subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
 
-    _, page = (ROOT / "docs/how-to/lab.md").read_text().split("## Test an unmodified library")
+    guide = ROOT / "docs/how-to/lab.md"
+    _, page = guide.read_text().split("## Test an unmodified library")
     [adapter] = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     assert (ROOT / "tools/foreign/pysyncobj_member.py").read_text().startswith(adapter)
     assert adapter.count("\n") <= 40
     (tmp_path / "member.py").write_text(adapter)
-    command, *quoted = re.search(r"```console\n\$ (.*?)```", page, re.DOTALL)[1].splitlines()
-    done = python(*shlex.split(command))
+    example = find_examples(guide)[-1]
+    done = python(*shlex.split(example.command))
     assert done.returncode == 1
-    for part in (part for line in quoted for part in line.split("…")):
-        assert part in done.stdout
+    check_output(example, done.stdout)
     assert "was acknowledged to client" in python("pytest", ".simswarm/lab").stdout
 
 

@@ -53,12 +53,13 @@ def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
     assert check in {finding.check for finding in report.findings}
 
 
+@pytest.mark.quotes
 @pytest.mark.slow
 def test_the_guide_quotes_what_the_audit_prints(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     guide = ROOT / "docs/how-to/audit.md"
     write_examples(guide, tmp_path)
-    assumed_cluster, described_cluster = find_examples(guide.read_text())
+    assumed_cluster, described_cluster = find_examples(guide)
     check_example(assumed_cluster)
     check_example(described_cluster)
