@@ -15,10 +15,10 @@ from __future__ import annotations
 
 import os
 import shlex
-import time
+from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
     from simswarm.runner.results.run import Run
+    from simswarm.swarm.base.trace import TraceRecord
 
 FOREVER = 1 << 62
 """A practically infinite duration, in nanoseconds."""
@@ -383,7 +384,7 @@ def watch(
     from simswarm.cli.show import print_new_story_lines
     from simswarm.live.docker_swarm.world import DockerWorld
     from simswarm.live.masking import SwarmSecrets, mask_errors
-    from simswarm.live.story import watch_story
+    from simswarm.live.story import watch_records, watch_story
     from simswarm.live.supervisor.world import LiveWorld
 
     if state.format == "text" and (kind or node):
@@ -392,17 +393,14 @@ def watch(
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
     secrets = SwarmSecrets(folder, world.hosts)
     world.on_applied = secrets.on_applied
-    if state.format != "text":
-        world.add_observer(_TraceRecordPrinter(kind or ["*"], node or ["*"], secrets))
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")
     try:
-        world.load_backlog()
-        end = time.monotonic_ns() + duration
         if state.format != "text":
-            world.run(end)
+            for records in watch_records(world, duration):
+                _print_matching_records(records, kind or ["*"], node or ["*"], secrets)
             return
-        for lines in watch_story(world, secrets, end):
+        for lines in watch_story(world, secrets, duration):
             print_new_story_lines(lines)
             if state.is_stdout_closed:
                 return
@@ -415,21 +413,16 @@ def watch(
         world.close()
 
 
-class _TraceRecordPrinter:
-    """Prints the trace records that match the `--kind` and `--node` filters."""
+def _print_matching_records(
+    records: Sequence[TraceRecord], kinds: list[str], nodes: list[str], secrets: SwarmSecrets
+) -> None:
+    """Print the trace records that match the `--kind` and `--node` filters."""
+    from fnmatch import fnmatchcase
 
-    def __init__(self, kinds: list[str], nodes: list[str], secrets: SwarmSecrets) -> None:
-        self._kinds = kinds
-        self._nodes = nodes
-        self._secrets = secrets
-
-    def on_record(self, record: Any) -> None:
-        """Print a new trace record if it matches the filters."""
-        from fnmatch import fnmatchcase
-
-        has_kind = any(fnmatchcase(record.kind, pattern) for pattern in self._kinds)
-        if has_kind and any(fnmatchcase(record.node, pattern) for pattern in self._nodes):
-            put(self._secrets.masker.mask(record).line().decode())
+    for record in records:
+        has_kind = any(fnmatchcase(record.kind, pattern) for pattern in kinds)
+        if has_kind and any(fnmatchcase(record.node, pattern) for pattern in nodes):
+            put(secrets.masker.mask(record).line().decode())
         if state.is_stdout_closed:
             raise typer.Exit
 

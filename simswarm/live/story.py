@@ -22,12 +22,13 @@ from simswarm.report.story.story import Story
 from simswarm.runner.results.run import Run
 from simswarm.scenario.masking import SecretMasker
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord, create_trace_record
 from simswarm.worlds.live.interrupts import deferred_interrupts
 
 WATCH_PERIOD: Duration = 250 * MILLISECOND
-"""The interval at which `watch_story` looks for new lines."""
+"""The interval at which `watch_records` looks for new records."""
 
 
 class LiveStory:
@@ -105,21 +106,45 @@ def run_and_tell(
         tell(story.take_new_lines(runner.end))
 
 
-def watch_story(world: RealTimeWorld, secrets: SwarmSecrets, end: Instant) -> Iterator[list[Line]]:
-    """Follow a running swarm until `end` (CLOCK_MONOTONIC), and yield the new lines in batches.
+def watch_records(world: RealTimeWorld, duration: Duration) -> Iterator[Sequence[TraceRecord]]:
+    """Yield a swarm's unmasked records in batches, for `duration` or until its takedown begins.
 
-    The caller has loaded the world's backlog. The story begins at t = 0, but on Docker's own swarm
-    only now, because its API has no history.
+    Raises:
+        Unavailable: a node can't be observed, although the swarm wasn't taken down.
     """
-    begin = time.monotonic_ns() - world.origin if world.record.kind == "docker" else 0
-    story = LiveStory()
     position = 0
-    while world.now < end:
-        world.run(min(time.monotonic_ns() + WATCH_PERIOD, end))
-        records = secrets.masker.mask(world.trace[position:])
-        is_backlog = position == 0
-        position += len(records)
-        story.add(_insert_swarm_up(records, begin) if is_backlog and records else records)
+    with world.state.detect_takedown() as is_down:
+        try:
+            world.load_backlog()
+            end = time.monotonic_ns() + duration
+            while world.now < end:
+                world.run(min(time.monotonic_ns() + WATCH_PERIOD, end))
+                records = world.trace[position:]
+                position += len(records)
+                yield records
+                if is_down():
+                    return
+        except Unavailable:
+            if not is_down():
+                yield world.trace[position:]
+                raise
+
+
+def watch_story(
+    world: RealTimeWorld, secrets: SwarmSecrets, duration: Duration
+) -> Iterator[list[Line]]:
+    """Follow a swarm like `watch_records`, and yield the new lines of its story in batches.
+
+    The story begins at t = 0, but on Docker's own swarm only now, because its API has no history.
+    """
+    story = LiveStory()
+    has_begun = False
+    for batch in watch_records(world, duration):
+        records = secrets.masker.mask(batch)
+        if records and not has_begun:
+            records = _insert_swarm_up(records, world.t if world.record.kind == "docker" else 0)
+            has_begun = True
+        story.add(records)
         yield story.take_new_lines(world.t)
 
 

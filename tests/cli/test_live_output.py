@@ -131,17 +131,14 @@ def test_watch_prints_the_records_that_match_any_pattern(capsys, monkeypatch):
         def __init__(self, folder):
             self.hosts = {}
 
-        def add_observer(self, observer):
-            self.observer = observer
+        restore_time_origin = close = lambda self: None
 
-        def run(self, until):
-            for text in ("task.state m1", "raft.role w1", "node.state m1", "task.state w2"):
-                kind, node = text.split()
-                record = SimpleNamespace(kind=kind, node=node, line=text.encode)
-                self.observer.on_record(record)
+    def watch_records(world, duration):
+        for text in ("task.state m1", "raft.role w1", "node.state m1", "task.state w2"):
+            kind, node = text.split()
+            yield [SimpleNamespace(kind=kind, node=node, line=text.encode)]
 
-        restore_time_origin = load_backlog = close = lambda self: None
-
+    monkeypatch.setattr("simswarm.live.story.watch_records", watch_records)
     monkeypatch.setattr(world, "LiveWorld", World)
     monkeypatch.setattr(StateFolder, "load", lambda self: SimpleNamespace(kind="simswarm"))
     filters = ["--kind", "task.*", "--kind", "raft.*", "--node", "m*", "--node", "w1"]

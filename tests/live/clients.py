@@ -7,8 +7,8 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import NamedTuple
@@ -27,6 +27,26 @@ class Swarm(NamedTuple):
         )
         assert done.returncode == 0, done.stderr
         return done
+
+
+@contextmanager
+def watching(folder: Path, *options: str) -> Iterator[subprocess.Popen[str]]:
+    """Run `live watch` in the background, and enter the block once it has printed a line."""
+    command = [sys.executable, "-m", "simswarm", "live", "watch", *options]
+    with subprocess.Popen(
+        command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+    ) as watch:
+        try:
+            assert watch.stdout is not None
+            assert watch.stdout.readline()
+            yield watch
+        finally:
+            watch.kill()
+
+
+def assert_ends_normally(watch: subprocess.Popen[str]) -> None:
+    _, errors = watch.communicate(timeout=30)
+    assert (watch.returncode, errors) == (0, "")
 
 
 def fetch(port: int, size: int = 100) -> bytes:

@@ -9,13 +9,25 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from simswarm.cli.app import run as simswarm
+from simswarm.live.story import watch_records
+from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.processes import find_api_processes
 from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
-from tests.live.clients import Swarm, fetch, is_open, responds, wait_until
+from simswarm.swarm.base.time import SECOND
+from tests.live.clients import (
+    Swarm,
+    assert_ends_normally,
+    fetch,
+    is_open,
+    responds,
+    wait_until,
+    watching,
+)
 
 STACK = """
 version: "3.8"
@@ -95,6 +107,22 @@ def test_published_ports_are_open_on_loopback_for_as_long_as_their_service(swarm
     assert not is_open(free, "127.0.0.2")
     swarm.run_script("docker service rm site")
     wait_until(lambda: not is_open(free) and not is_open(moved))
+
+
+@pytest.mark.live
+def test_watch_ends_normally_with_the_swarm(swarm: Swarm) -> None:
+    # This must be the last test that uses the swarm.
+    with watching(swarm.folder) as watch:
+        assert simswarm(["live", "down", "--keep", "--dir", str(swarm.folder / DEFAULT_ROOT)]) == 0
+        assert_ends_normally(watch)
+
+
+def test_watch_fails_if_a_host_is_lost_without_a_takedown(tmp_path: Path) -> None:
+    world = Mock(state=StateFolder("default", tmp_path), now=0, trace=[])
+    world.state.create("none")
+    world.run.side_effect = ObservationLostError("connection lost")
+    with pytest.raises(ObservationLostError):
+        list(watch_records(world, SECOND))
 
 
 def test_a_swarm_without_hosts_has_no_engine_api(tmp_path: Path, capsys: Any) -> None:

@@ -37,6 +37,7 @@ from simswarm.scenario.loading.load import load_scenario, read_scenario
 from simswarm.worlds.live.guest.commands import KeepRunning
 from simswarm.worlds.live.guest.lan import lan_address
 from simswarm.worlds.live.traces import Watermark
+from tests.live.clients import assert_ends_normally, watching
 from tests.live.supervisors import Supervisor
 
 FAST = "{managers: 3, workers: 2, raft: {tick: 100ms}, dispatcher_heartbeat: 1s}"
@@ -108,7 +109,9 @@ def test_a_swarm_of_processes_comes_up_and_goes_away(here: Path, capsys: Any) ->
     lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert {line["subject"] for line in lines if line["to"] == "ready"} == set(told["nodes"])
     assert [line["t"] for line in lines] == sorted(line["t"] for line in lines)
-    assert simswarm(["live", "down"]) == 0
+    with watching(here, "--format", "ndjson") as watch:
+        assert simswarm(["live", "down"]) == 0
+        assert_ends_normally(watch)
     assert "5 processes" in capsys.readouterr().out
     assert_nothing_left(here)
     assert simswarm(["live", "down"]) == 6

@@ -2,6 +2,7 @@
 
     .simswarm/live/NAME/
         swarm.json          the swarm: its label, nodes and engine
+        up                  an empty file, which is removed when the takedown begins
         watchdog.log        nodes that died and were restarted (`live/watchdog.py`)
         journal.ndjson      one line before and after each start or end of a process
         nodes/m1/           config.json, disk/, trace.ndjson, log; `stopped` if it must stay down
@@ -31,7 +32,7 @@ import re
 import shutil
 import stat
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Literal
 
@@ -55,6 +56,7 @@ NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 NODE_NAME_HINT = "use at most 64 letters, digits, '-', '_' and '.'"
 _TEMPORARY = re.compile(r"\.simswarm-[0-9a-f]+\.part")
 """The name of `swarm.json` while it is written."""
+_UP_FILE = "up"
 
 SwarmKind = Literal["simswarm", "docker"]
 """The implementation that the nodes run: simswarm's or Docker's."""
@@ -151,6 +153,7 @@ class StateFolder:
         record = SwarmRecord(self.name, "", engine, os.urandom(16).hex(), hosts, kind)
         self.known = record = replace(record, label=self._compute_label(record))
         self.save(record)
+        open_for_append(self.path / _UP_FILE, private=True).close()
         (self.path / "sockets").mkdir(mode=0o700)
         return record
 
@@ -275,6 +278,22 @@ class StateFolder:
     def is_stopped(self, name: str) -> bool:
         """Return True if the node was stopped deliberately, or the swarm was taken down."""
         return not self.exists or (self._get_node_directory(name) / STOPPED_FILE).exists()
+
+    def mark_down(self) -> None:
+        """Record that the takedown begins, unless the directory is no longer this swarm's."""
+        with contextlib.suppress(NotFound, FailedPrecondition, OSError):
+            if (self.known or self.load()).label == self.load().label:
+                remove_file(self.path / _UP_FILE)
+
+    @contextlib.contextmanager
+    def detect_takedown(self) -> Iterator[Callable[[], bool]]:
+        """Yield a function that returns True once the swarm's takedown has begun."""
+        # The path could be renamed, or reused by a new swarm.
+        descriptor = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            yield lambda: not os.access(_UP_FILE, os.F_OK, dir_fd=descriptor)
+        finally:
+            os.close(descriptor)
 
     @contextlib.contextmanager
     def supervised(self, timeout: float = 0.0) -> Iterator[None]:

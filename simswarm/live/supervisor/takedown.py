@@ -64,6 +64,7 @@ def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) ->
     if state.known is None and state.delete_unfinished():
         return TakedownResult(0, 0)
     record = state.known or state.load()
+    state.mark_down()
     ended = terminate_swarm(record.label, record.hosts, gently=gently)
     if not ended.warning and not keep:
         state.delete()
