@@ -283,6 +283,10 @@ def env(
         path = serve_api(folder, node, allow_privileges=allow_privileges)
         for port in fetch_open_ports(path):
             print_status(str(port))
+        # The server also warns of each stub, but `docker stack deploy` hides that for new services.
+        print_status(
+            "note: nothing is pulled, so a stub runs in place of each image that your engine lacks"
+        )
     except BaseException:
         if state.format == "text":
             put("false")  # Otherwise `eval … && docker …` would use the user's own engine.

@@ -76,6 +76,8 @@ def test_the_docker_client_deploys_a_stack(swarm: Swarm) -> None:
         "swordfish",
         "privileged access",
     ], session.stderr
+    assert "a stub runs in place of each image that your engine lacks" in session.stderr
+    assert "simswarm: a stub runs in place of nobody/has-this:2," in session.stderr
 
 
 @pytest.mark.live

@@ -54,6 +54,7 @@ from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.control import AllowPrivileges, encode_line
+from simswarm.worlds.live.guest import stub_image
 from simswarm.worlds.live.guest.lan import MTU
 from simswarm.worlds.live.interrupts import deferred_interrupts
 from simswarm.worlds.live.node_process import MAX_SUPERVISORS
@@ -134,7 +135,7 @@ class LiveApi:
         return ForwardedResponse(host, http)
 
     async def _write_service(self, http: Request, host: Host, *, is_new: bool) -> Response:
-        """Create or update a service, open its ports, and warn of those with another number."""
+        """Create or update a service, open its ports, and warn of a stub and of moved ports."""
         content = await read_body(http)
         body = parse_json(content.decode(errors="replace"))
         spec = convert_service_spec(decode(body, "swarm.ServiceSpec"))
@@ -144,11 +145,21 @@ class LiveApi:
             result = await forward_and_decode(host, http, content)
         elif isinstance(result := await self._call_node(http, host, content), Response):
             result = msgspec.json.decode(result.body)
+        warnings = []
+        if await _is_stub_image(host, image := spec.task.container.image):
+            warnings.append(
+                f"simswarm: a stub runs in place of {image}, which your engine doesn't have; "
+                "pull or build it in a shell without `live env`"
+            )
         if published := {port.published for port in (spec.endpoint.ports if spec.endpoint else ())}:
             await self._ports.refresh()
-            for port in await self._ports.list_open_ports():
-                if port.published in published and port.local != port.published:
-                    result["Warnings"] = [*(result.get("Warnings") or ()), f"simswarm: {port}"]
+            warnings += [
+                f"simswarm: {port}"
+                for port in await self._ports.list_open_ports()
+                if port.published in published and port.local != port.published
+            ]
+        if warnings:
+            result["Warnings"] = [*(result.get("Warnings") or ()), *warnings]
         return json_response(result, HTTPStatus.CREATED if is_new else HTTPStatus.OK)
 
     async def _fetch_list(self, host: Host, path: str) -> list[JsonObject]:
@@ -196,6 +207,15 @@ class LiveApi:
             writer.close()
             with contextlib.suppress(OSError):  # The node is down.
                 await writer.wait_closed()
+
+
+async def _is_stub_image(host: Host, image: str) -> bool:
+    """Return True if a host has a stub for an image; an earlier run may have loaded a real one."""
+    try:
+        found = await EngineAPI(partial(host.open_channel, "engine")).get(f"/images/{image}/json")
+    except (ApiError, OSError):
+        return False
+    return stub_image.LABEL in (found["Config"].get("Labels") or ())
 
 
 def _cap_overlay_mtu(content: bytes) -> bytes:
