@@ -5,7 +5,8 @@
 The recordings are in `tests/data/recordings` (six nodes on one busy machine, up to three runs), the
 scenarios with the same steps and the same engine in `scenarios/fidelity`. The command writes
 `fidelity.md` and `fidelity.json`, without the facts that are equal. Every difference must have its
-reason in `REASONS`. The page ends with the comparison of `short_partitions.py`.
+reason in `REASONS`. The page ends with the comparisons of `short_partitions.py` and
+`sequences.py`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from simswarm.live.validate.runs import simulate
 from simswarm.parallel.executor import create_process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
-from tools import short_partitions
+from tools import sequences, short_partitions
 from tools.origin import written_by
 from tools.recordings import read_recording
 
@@ -60,6 +61,7 @@ depend on the machine and are not compared.
 
 The recordings named `v29-…` are of a build from shortly before Engine 29.8.0: moby b985e2313a with
 pull request 53437. [Short partitions](#short-partitions) were recorded with three versions.
+[Sequences](#sequences) inject one fault after another.
 """
 TABLE = """\
 | recording | facts | equal | in range | shown | different |
@@ -111,14 +113,17 @@ def main() -> None:
             if args.only in name:
                 comparisons[name] = compare_recording(name, args.seeds, pool)
                 print(f"{name}: {summary(comparisons[name])}", flush=True)
-        is_wanted = args.only in "short-partitions"
-        partitions = short_partitions.format_section(args.seeds, pool) if is_wanted else []
+        ending = []
+        if args.only in "short-partitions":
+            ending += short_partitions.format_section(args.seeds, pool)
+        if args.only in "sequences":
+            ending += sequences.format_section(args.seeds, pool)
     if args.only:
         for name, found in comparisons.items():
             print("", *section(name, found), sep="\n")
-        print(*partitions, sep="\n")
+        print(*ending, sep="\n")
         return
-    write(comparisons, partitions, origin, args.out)
+    write(comparisons, ending, origin, args.out)
     different = {name for name, found in comparisons.items() if not found.same}
     if unexplained := different - set(REASONS):
         sys.exit(f"REASONS doesn't explain the differences of {', '.join(sorted(unexplained))}")

@@ -12,7 +12,7 @@ PAGE = ROOT / "results" / "fidelity.md"
 def test_the_page_has_a_row_and_a_section_for_every_recording():
     text = PAGE.read_text()
     names = sorted(path.name.removesuffix(".jsonl.gz") for path in RECORDINGS.iterdir())
-    assert re.findall(r"^## (.+)", text, re.MULTILINE) == [*names, "Short partitions"]
+    assert re.findall(r"^## (.+)", text, re.MULTILINE) == [*names, "Short partitions", "Sequences"]
     assert [name for name in names if f"\n| {name} | " not in text] == []
 
 
