@@ -287,5 +287,7 @@ class PatchRunner:
             return "dockerd is not running"
         if not self._world.is_registered(name):
             return "the node has no session with a manager"
+        if any(name == target for _, target in self._view.list_delayed_connections()):
+            return "the other managers have not reconnected to the node"
         is_listed = facts is not None and facts.node.status.state is NodeState.READY
         return "" if is_listed else "the managers don't list the node as ready"

@@ -25,7 +25,7 @@ def test_a_follower_deposes_the_leader_if_it_is_back_long_before_a_retry(
     events = f"events: [{{at: 1s, {fault}}}]\n"
     run = simswarm.run(SWARM + events + "expect: [{raft: {leader_changes: 0}}]", seed=1)
     assert run.result["verdict"] == verdict
-    story = " ".join(line.text for line in Story().tell(run._records))
+    story = " ".join(line.text for line in Story().tell(run.trace))
     assert (Quirk.RETURNING_MANAGER_DEPOSES_LEADER.label in story) == names_quirk
 
 
@@ -35,7 +35,16 @@ def test_a_restarted_managers_agent_first_connects_to_any_manager():
     managers = {
         record.get("manager")
         for seed in range(1, 13)
-        for record in simswarm.run(scenario, seed=seed)._records
+        for record in simswarm.run(scenario, seed=seed).trace
         if (record.kind, record.node) == ("agent.session", "m2") and record.t > 1
     }
     assert managers == {"m1", "m2", "m3"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_patch_waits_until_the_leader_reaches_the_rebooted_manager(seed):
+    run = simswarm.run(SWARM + "events: [{at: 1s, patch: {target: m2, down: 30s}}]", seed=seed)
+    (reached,) = (record.t for record in run.trace if record.kind == "raft.reconnected")
+    steps = {record.get("step"): record.t for record in run.trace if record.kind == "patch.step"}
+    assert steps["back"] >= reached
