@@ -8,5 +8,6 @@ A module imports only from the rows below it; import-linter enforces this.
     story/, plots/        the events of a run as sentences; the figures
     sentences             the descriptions of single records, which all outputs share
     facts/                readers of the trace, which all outputs share
+    phases                the parts of a convergence time
     pipeline, wrapping    the formats of CI pipelines; line wrapping for terminals
 """

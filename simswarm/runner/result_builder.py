@@ -94,7 +94,7 @@ class ResultBuilder:
         summaries.save(self._stepper.end)
         remarks = self.list_remarks()
         if compute_overall_verdict(expectations, self._list_invariants(), remarks) != "pass":
-            remarks += find_hints(self._gather_facts())
+            remarks += find_hints(self._gather_facts(), expectations)
         result = self._build_result(expectations, remarks)
         failures = simulation.find_failed_events(self._length.timeline_end)
         return Run(

@@ -60,6 +60,8 @@ _RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.", "patch.")
 """The kinds of trace record that trigger an evaluation of the expectations, in addition to state
 changes.
 """
+_CONNECTIVITY_KINDS = ("network.", "switch.", "process.", "node.", "raft.role", "raft.member")
+"""The kinds of trace record that can change `ClusterView.connectivity`."""
 
 
 class Observer(Protocol):
@@ -320,6 +322,8 @@ class Simulation:
             self.view.data.on_container_start(record)
         elif record.kind == "engine.listen":
             self.view.data.on_listening_change(record)
+        elif record.kind.startswith(_CONNECTIVITY_KINDS):
+            self.view.invalidate_connectivity()
         for observer in self._observers:
             observer.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):

@@ -1,4 +1,4 @@
-"""The four laws for verdicts (docs/reference/conditions.md), as checks of one scenario.
+"""The laws for verdicts and phases (docs/reference/conditions.md), as checks of one scenario.
 
 Each check yields a description of every violation.
 """
@@ -198,4 +198,16 @@ def _run_on_command_line(scenario: Document, run: Run) -> tuple[str, list[str]]:
     return _summarize(json.loads(output.getvalue()))
 
 
-LAWS = (check_longer_run, check_table, check_neutral_edit, check_commands)
+# ── The phases add up ────────────────────────────────────────────────────────────────────────
+
+
+def check_phases(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Compare the sum of each result's phases with the time that it measured or waited."""
+    for result in run.expectations:
+        time = result.measured or result.waited or 0
+        total = time if result.kind in ("converged", "update") else 0
+        if abs(sum(result.phases.values()) - total) > 1e-6 or 0 in result.phases.values():
+            yield f"{result.name} took {total} s, but has the phases {result.phases}"
+
+
+LAWS = (check_longer_run, check_table, check_neutral_edit, check_commands, check_phases)

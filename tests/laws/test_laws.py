@@ -1,4 +1,4 @@
-"""Verdicts obey the four laws in generated scenarios."""
+"""Verdicts obey the laws in generated scenarios."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.runner.expectations.checks import CHECKERS
-from tests.laws.laws import LAWS
+from tests.laws.laws import LAWS, check_phases
+from tests.laws.recoveries import generate_recovery
 from tests.laws.scenarios import generate_scenario
 
 
@@ -48,3 +49,17 @@ def test_numbered_scenarios_obey_the_laws_and_decide_every_kind_of_expectation_b
     assert verdicts["pass"] >= len(results) / 4
     assert verdicts["fail"] >= len(results) / 10
     assert verdicts["undecided"] <= len(results) / 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scenarios", [20, pytest.param(200, marks=pytest.mark.soak)])
+def test_the_phases_of_recoveries_add_up_and_name_nearly_all_of_the_time(scenarios):
+    seconds = Counter()
+    for number in range(scenarios):
+        random = Random(number)
+        scenario = generate_recovery(random)
+        run = simswarm.run(scenario)
+        assert list(check_phases(scenario, run, random)) == [], json.dumps(scenario)
+        for result in run.expectations:
+            seconds.update(result.phases)
+    assert seconds["other"] < 0.03 * seconds.total()

@@ -45,6 +45,8 @@ class Check:
     verdict: str
     text: str
     at: float | None = None
+    phases: str | None = None
+    """The line that divides the measured time into phases."""
 
 
 @dataclass(frozen=True)
@@ -245,7 +247,8 @@ def _render_heading(heading: Heading) -> str:
 
 def _render_check(check: Check) -> str:
     link = "" if check.at is None else f' <a href="#t={check.at:.9f}">at {check.at:.1f} s</a>'
-    return f"{_render_badge(check.verdict)} {escape_html(check.text)}{link}"
+    phases = "" if check.phases is None else f"<br>{escape_html(check.phases)}"
+    return f"{_render_badge(check.verdict)} {escape_html(check.text)}{link}{phases}"
 
 
 def _render_badge(verdict: str) -> str:

@@ -8,6 +8,7 @@ from math import inf
 from typing import Any
 
 from simswarm.check.invariant import describe_stopped_checkers
+from simswarm.report.phases import format_phases
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
@@ -88,7 +89,12 @@ class Recording:
             for premise in self.result.get("unmet_premises", ())
         ]
         return checks + [
-            Check(outcome["verdict"], f"{outcome['name']}: {outcome['message']}", outcome["at"])
+            Check(
+                outcome["verdict"],
+                f"{outcome['name']}: {outcome['message']}",
+                outcome["at"],
+                format_phases(outcome.get("phases", {}), outcome["verdict"]),
+            )
             for outcome in self.result.get("expectations", ())
         ]
 

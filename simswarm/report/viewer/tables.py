@@ -41,7 +41,10 @@ def render_swarm_table(caption: str, state: Mapping[str, Any]) -> str:
 
 def render_verdict_table(heading: Heading) -> str:
     """Render an HTML table with a run's overall verdict and the verdict of each expectation."""
-    rows = [(check.verdict.upper(), check.text) for check in heading.checks]
+    rows = [
+        (check.verdict.upper(), "; ".join(filter(None, (check.text, check.phases))))
+        for check in heading.checks
+    ]
     caption = f"{heading.name}: {heading.verdict.upper()}, {heading.summary}"
     return _render_table(caption, ("verdict", "check") if rows else (), rows)
 

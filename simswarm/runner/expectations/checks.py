@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
+from simswarm.report.phases import Phase
 from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
@@ -27,13 +28,14 @@ from simswarm.runner.expectations.counts import (
     must_stay_in_bounds,
 )
 from simswarm.runner.expectations.data_kept import DataKeptChecker
-from simswarm.runner.expectations.missed_deadline import add_waits
+from simswarm.runner.expectations.missed_deadline import add_waits, describe_waits
+from simswarm.runner.expectations.phases import PhaseRecorder
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import LeaderChange
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_engine_variables, build_variables
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waits import Wait, find_update_wait
+from simswarm.runner.state.waits import Wait, find_update_waits
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.moments import Finally
@@ -393,8 +395,17 @@ class UpdateStateChecker(EventuallyChecker):
     _last_state = ""
     _cleared: tuple[str, Instant] | None = None
     """The last update state that a change to the service has cleared, and when."""
-    _wait: Wait | None = None
-    """The wait that kept the update from meeting its deadline."""
+    _waits: Sequence[Wait] = ()
+    """The wait that kept the update from meeting its deadline, if it is known."""
+
+    @cached_property
+    def phases(self) -> PhaseRecorder:
+        """The waits since the start of the check."""
+        return PhaseRecorder(self.view, self._find_waits)
+
+    def _find_waits(self) -> list[Wait]:
+        service = self.view.committed.services_by_name.get(self.check.service)
+        return [Wait(Phase.OTHER)] if service is None else find_update_waits(self.view, service)
 
     def observe(self, now: Instant) -> None:
         """Also track whether the update status is cleared, as every change to a service does."""
@@ -404,21 +415,23 @@ class UpdateStateChecker(EventuallyChecker):
         elif self._last_state:
             self._cleared = self._last_state, now
         self._last_state = state
+        if self.measured is None and self.start is not None and now >= self.start:
+            self.phases.observe(now)
         super().observe(now)
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Record the state that was found instead, and what the update is waiting for."""
         self.cause = "cleared" if self._cleared else self._last_state or "no update"
-        if service := self.view.committed.services_by_name.get(self.check.service):
-            self._wait = find_update_wait(self.view, service)
+        self._waits = describe_waits(self._find_waits())
         super().on_deadline_missed(now)
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result; a failure says what the update was waiting for."""
-        if self._wait is None or self.is_overruled:
+        if self.is_overruled:
             return self.outcome()
         summaries = {"updating": "still updating", "rollback_started": "still rolling back"}
-        return add_waits(self.outcome(), [self._wait], summary=summaries.get(self.cause))
+        outcome = self.phases.add_phases(self.start, self.outcome())
+        return add_waits(outcome, self._waits, summary=summaries.get(self.cause))
 
     def _get_update_state(self) -> tuple[str, Instant | None]:
         """Return the state of the service's update, and when the update started.

@@ -2,11 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
+from simswarm.check.swarm.committed_history import is_desired
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.state.waits import Wait
 from simswarm.swarm.base.values import replace
+
+
+def describe_waits(waits: Iterable[Wait]) -> list[Wait]:
+    """Return one wait for each service, with the words that describe it now.
+
+    That is a wait with a quirk, which is the least likely to end, or else that of the first phase.
+    """
+    by_service: dict[str | None, list[Wait]] = {}
+    for wait in waits:
+        by_service.setdefault(wait.service.id if wait.service else None, []).append(wait)
+    chosen = [min(own, key=_rank_wait) for own in by_service.values()]
+    return [wait._replace(subject=words) for wait in chosen if (words := wait.describe())]
+
+
+def _rank_wait(wait: Wait) -> tuple[int, ...]:
+    place = () if wait.task is None else (not is_desired(wait.task), wait.task.slot)
+    return not wait.quirks, wait.phase, *place
 
 
 def add_waits(
@@ -16,12 +34,12 @@ def add_waits(
 
     Args:
         outcome: The result. It is returned unchanged unless it is a failure.
-        waits: What Swarm was waiting for when it missed the deadline.
+        waits: The result of `describe_waits` at the missed deadline.
         summary: The words that replace the message if the expected state was never reached.
     """
     if outcome.verdict != "fail" or not waits:
         return outcome
-    subjects = "; and for ".join(wait.subject for wait in waits)
+    subjects = "; and for ".join(filter(None, map(Wait.describe, waits)))
     if outcome.measured is not None:
         message = f"{outcome.message}; missed while waiting for {subjects}"
     elif summary is not None:

@@ -90,6 +90,8 @@ class ServiceFacts:
     These are tasks that should run but aren't running with the current spec, and tasks that should
     stop but are still active on a node that is up.
     """
+    changing: dict[str, Task] = field(default_factory=dict)
+    """The tasks that should run and don't, or have yet to stop on a node that is up, by id."""
     update_outcome: str = ""
     """The state of the latest update, or of its rollback if Swarm has overwritten that state with
     `completed`. Empty if the service has no update status.
@@ -224,6 +226,8 @@ class CommittedState:
     """Task id → the task's timestamps."""
     changed_at: Instant = 0
     """The time of the latest commit."""
+    revision: int = 0
+    """The number of commits."""
     cluster: Cluster | None = None
     """The cluster object."""
     foreign_constraints: dict[tuple[str, str], None] = field(default_factory=dict)
@@ -378,6 +382,7 @@ class CommittedState:
     def commit(self, changes: Sequence[Change], now: Instant) -> None:
         """Apply the changes of one committed log entry."""
         self.changed_at = now
+        self.revision += 1
         for change in changes:
             item = change.object
             deleted = type(change) is Deleted
@@ -571,6 +576,13 @@ class CommittedState:
                 counts[key] = counts.get(key, 0) + sign
                 if not counts[key]:
                     del counts[key]
+        if sign < 0:
+            facts.changing.pop(task.id, None)
+        elif is_desired(task):
+            if not runs and not state == task.desired_state == TaskState.COMPLETE:
+                facts.changing[task.id] = task
+        elif is_up and TaskState.ASSIGNED <= state <= TaskState.RUNNING:
+            facts.changing[task.id] = task
         if task.job_iteration is not None:
             self._count_job_task(facts, task, sign, is_up=is_up)
         elif task.desired_state <= TaskState.RUNNING:

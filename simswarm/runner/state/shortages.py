@@ -92,7 +92,7 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
 
 def explain_forgotten_tasks(service: ServiceFacts) -> str:
     """Return a remark with the remedy if the scheduler may have forgotten a task, or else ""."""
-    for task in service.tasks.values():
+    for task in service.changing.values():
         if _may_be_forgotten(service, task):
             return f"{service.name}.{task.slot} is pending; {describe_forgotten_task(service.name)}"
     return ""
@@ -111,7 +111,7 @@ def is_slot_unserved(view: ClusterView, service: ServiceFacts, task: Task) -> bo
     state = task.status.state
     if (service.is_job or view.is_one_shot(service)) and state is TaskState.COMPLETE:
         return False
-    container = view.truth.containers.get((view.committed.node_name(task.node_id), task.id))
+    container = view.find_container(task)
     return state is not TaskState.RUNNING or container is None or not container.healthy
 
 

@@ -40,6 +40,9 @@ class World:
     logs_diverged_at = None
     cut: tuple[str, ...] = ()
 
+    def list_delayed_connections(self) -> list[tuple[str, str]]:
+        return []
+
     def is_cut(self, a, b):
         return (a in self.cut) != (b in self.cut)
 
@@ -121,6 +124,7 @@ class Stage:
         self.view.now = int(seconds * SECOND)
 
     def look(self) -> None:
+        self.view.invalidate_connectivity()
         self.monitor.observe(self.view.now)
 
     def wait(self, seconds: float) -> None:

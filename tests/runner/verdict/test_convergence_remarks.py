@@ -44,20 +44,19 @@ def test_services_that_were_hit_are_not_called_undisturbed(event, after):
     assert describe_run(run) == []
 
 
-def test_convergence_names_the_node_that_registered_last():
+def test_convergence_waits_for_the_node_that_registers_last():
     run = run_event("crash: leader")
     (converged,) = run.expectations
     *_, last = (record for record in run.trace.records("node.state") if record.get("to") == "ready")
-    node = last.get("subject")
-    assert f"waited until {last.t:.1f} s for {node} to become ready" in converged.message
+    assert converged.at == pytest.approx(last.t)
+    assert list(converged.phases)[-1] == "registration"
 
 
-def test_a_slow_update_names_its_short_stable_period_and_its_last_wait():
+def test_a_slow_update_names_its_short_stable_period():
     update = "update: {service: api, image: 'blog/api:2'}"
     run = run_event(update, loss="60%", managers=3, seed=28, until=300)
     (converged,) = run.expectations
     assert "but that lasted only" in converged.message
-    assert "for a surplus task of api to stop" in converged.message
 
 
 def test_an_update_that_begins_late_names_its_event():

@@ -248,6 +248,10 @@ class RestartSupervisor:
     def is_pending(self, task_id: str) -> bool:
         return task_id in self._pending
 
+    def has_delay_expired(self, task_id: str) -> bool:
+        """Return True if a task's pending start has no restart delay left."""
+        return task_id in self._pending and not self._pending[task_id].delayed
+
     def is_awaiting_old_task(self, task_id: str) -> bool:
         """Return True if a task's start is delayed until its predecessor has stopped."""
         return task_id in self._pending and bool(self._pending[task_id].old_id)

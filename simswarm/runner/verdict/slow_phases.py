@@ -1,0 +1,203 @@
+"""Finds the setting that shortens the longest phase of a missed deadline."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import NamedTuple
+
+from simswarm.report.phases import Phase
+from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.expectations.checks import UpdateStateChecker
+from simswarm.runner.expectations.converged import ConvergedChecker
+from simswarm.runner.expectations.phases import Period
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.waits import Wait
+from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.swarm.agent.container import get_stop_grace_period
+from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import join_names
+from simswarm.swarm.manager.orchestrator.tasks import restart_delay
+from simswarm.swarm.manager.orchestrator.updates import DEFAULT_CONFIG, is_paused, is_rolling_back
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
+from simswarm.swarm.model.objects import Service, Task, TaskState
+from simswarm.swarm.model.versions import get_version_rules
+from simswarm.worlds.sim.distributions import U32, Distribution, format_distribution, sampler
+from simswarm.worlds.sim.machine.health import get_probe_intervals
+from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
+
+
+class _Remedy(NamedTuple):
+    """The words before and after the names of the services to which a remedy applies."""
+
+    action: str
+    ending: str | None = None
+    """None if the action is a whole sentence that names no service."""
+
+
+def advise_on_slow_phases(results: Sequence[ExpectationResult], run: RunFacts) -> Iterator[str]:
+    """Yield the advice for each missed deadline, unless an earlier one has the same remedy."""
+    failed = {(result.name, result.at_ns): result for result in results if result.verdict == "fail"}
+    given = set()
+    for checker in run.simulation.expectations.checkers:
+        if not isinstance(checker, ConvergedChecker | UpdateStateChecker):
+            continue
+        result = failed.get((checker.name, checker.at))
+        if result is None or result.quirks:
+            continue
+        periods = checker.phases.list_periods(checker.start, result)
+        total = sum(period.duration for period in periods)
+        excess = total - (checker.check.within or total)
+        if result.measured is None:
+            # Only a long wait that still lasts can be what kept Swarm from getting there.
+            periods = _select_last_phase(periods)
+            excess = max(excess, total // 2)
+        for key in sorted(result.phases, key=result.phases.__getitem__, reverse=True):
+            phase = Phase[key.upper()]
+            advice = _advise([period for period in periods if period.phase is phase], excess, run)
+            if advice is None:
+                continue
+            if advice not in given:
+                given.add(advice)
+                yield f"'{result.name}' spent {result.phases[key]:.1f} s on {phase.label}. {advice}"
+            break
+
+
+def _select_last_phase(periods: Sequence[Period]) -> list[Period]:
+    return list(takewhile(lambda period: period.phase is periods[-1].phase, reversed(periods)))
+
+
+def _advise(periods: Sequence[Period], excess: Duration, run: RunFacts) -> str | None:
+    """Return the remedies for the periods of one phase, or None if they can't save `excess`."""
+    savings = Counter[_Remedy]()
+    services: defaultdict[_Remedy, set[str]] = defaultdict(set)
+    avoidable = 0
+    for period in periods:
+        remedies = [_find_remedy(wait, run) for wait in period.waits]
+        if not remedies or None in remedies:
+            continue
+        avoidable += period.duration
+        savings.update(dict.fromkeys(filter(None, remedies), period.duration))
+        for wait, remedy in zip(period.waits, filter(None, remedies), strict=True):
+            assert wait.service is not None
+            services[remedy].add(wait.service.spec.name)
+    if not savings or avoidable < excess:
+        return None
+    # Services that wait side by side must all become faster.
+    return " ".join(
+        remedy.action
+        if remedy.ending is None
+        else f"{remedy.action} {join_names(sorted(services[remedy]))}{remedy.ending}"
+        for remedy, saving in savings.most_common()
+        if saving >= 0.9 * max(savings.values())
+    )
+
+
+def _find_remedy(wait: Wait, run: RunFacts) -> _Remedy | None:
+    service = wait.service
+    task = wait.task
+    latest = None if service is None else run.simulation.view.committed.services.get(service.id)
+    if service is None or latest is None or wait.quirks:
+        return None
+    if task is None:
+        is_timer = wait.phase in (Phase.UPDATE_DELAY, Phase.UPDATE_MONITOR)
+        return _shorten_update(wait.phase, service, latest) if is_timer else None
+    match wait.phase:
+        case Phase.DETECTION if cluster := run.simulation.view.committed.cluster:
+            now = format_duration(cluster.spec.dispatcher_heartbeat)
+            setting = f"`cluster.dispatcher_heartbeat` (now {now})"
+            return _Remedy(f"Lower {setting}; in return, short outages move tasks.")
+        case Phase.PLACEMENT if task.status.error:
+            action = "Add a suitable node, or relax the placement or the reservations of"
+            return _Remedy(action, f": {task.status.error}.")
+        case _ if any(len(exits) > 1 for exits in latest.exits.values()):
+            return None  # No setting ends a crash loop.
+        # Until the image is there, a shorter delay would only uncover the pull.
+        case Phase.RESTART_DELAY if task.status.state >= TaskState.READY and latest.is_current(
+            task
+        ):
+            return _lower("restart_policy.delay", restart_delay(task), "crash loops get faster")
+        case Phase.STOP:
+            return _shorten_stop(service, task, run)
+        case Phase.PULL if not task.volumes:
+            step = max("pull", "create", key=lambda step: _estimate_time(task, step, run))
+            return _shorten_image_time(task, step, run)
+        case Phase.HEALTH_CHECK:
+            return _shorten_health_check(task, run)
+        case _:
+            return None
+
+
+def _lower(key: str, value: Duration, cost: str) -> _Remedy | None:
+    ending = f" (now {format_duration(value)}); in return, {cost}."
+    return _Remedy(f"Lower `{key}` of", ending) if value else None
+
+
+def _shorten_update(phase: Phase, service: Service, latest: ServiceFacts) -> _Remedy | None:
+    section, config = "update_config", service.spec.update or DEFAULT_CONFIG
+    if is_rolling_back(service):
+        section, config = "rollback_config", service.spec.rollback or DEFAULT_CONFIG
+    elif is_paused(latest.service) or latest.update_outcome.startswith("rollback"):
+        return None  # A failure ended the update, and not its timers.
+    monitor = UPDATE_MONITOR if config.monitor is None else config.monitor
+    if phase is Phase.UPDATE_DELAY or config.delay >= monitor:  # Monitoring outlasts the delay.
+        return _lower(f"{section}.delay", config.delay, "a bad release spreads faster")
+    return _lower(f"{section}.monitor", monitor, "late failures aren't rolled back")
+
+
+def _shorten_stop(service: Service, task: Task, run: RunFacts) -> _Remedy | None:
+    spec = replace(service.spec, task=task.spec)
+    sigterm = run.scenario.behaviour(spec).sigterm or forecast_service(spec, run.scenario).sigterm
+    grace = get_stop_grace_period(task)
+    if sigterm == "ignore" or _estimate_time(task, "stop", run) >= grace:
+        return _lower("stop_grace_period", grace, "open work is killed sooner")
+    return _shorten_image_time(task, "stop", run)
+
+
+def _shorten_health_check(task: Task, run: RunFacts) -> _Remedy | None:
+    check = task.spec.container.health
+    image = run.scenario.image(task.spec.container.image)
+    if image.exit is not None:
+        return None  # The container's exit may have ended the wait.
+    step = "listen" if image.healthy is None else "healthy"
+    node = run.simulation.view.committed.nodes.get(task.node_id)
+    if check and (check.test or check.interval) and node and node.node.description:
+        rules = get_version_rules(node.node.description.engine_version)
+        _, first = get_probe_intervals(check, rules)
+        key = "start_interval" if check.start_period and rules.start_interval else "interval"
+        # If the first probe passes, the program was ready sooner.
+        if _find_time(task, step, run) and _estimate_time(task, step, run) < first:
+            return _lower(f"healthcheck.{key}", first, "a slow start can use up the retries")
+    return _shorten_image_time(task, step, run)
+
+
+def _shorten_image_time(task: Task, step: str, run: RunFacts) -> _Remedy | None:
+    """Name an image's time, unless the value under `images` may not be the one that applied."""
+    image = task.spec.container.image
+    changes = (event.image or event.push for event in run.scenario.events)
+    others = {*run.real_images, *(name for change in changes if change for name in change.root)}
+    time = _find_time(task, step, run)
+    if not (time and _estimate_time(task, step, run)):
+        return None
+    if find_matching_image_name(image, others) in others:
+        return None
+    key = format_image_key(next(find_image_entries([image], run.scenario)), step)
+    setting = f"`{key}` (now {format_distribution(time)})"
+    if any(assumption.key == key for assumption in run.assumptions):
+        return _Remedy(f"That time is an assumption: measure it, and set {setting}.")
+    return _Remedy(f"Only a faster image lowers {setting}.")
+
+
+def _find_time(task: Task, step: str, run: RunFacts) -> Distribution | None:
+    """Return the time that a task's image needs for a step, or None if the step never succeeds."""
+    time = getattr(run.scenario.image(task.spec.container.image), step) or LISTEN
+    return None if isinstance(time, str) else time
+
+
+def _estimate_time(task: Task, step: str, run: RunFacts) -> Duration:
+    time = _find_time(task, step, run)
+    return 0 if time is None else sampler(time).at(U32 // 2)
