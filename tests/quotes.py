@@ -12,8 +12,8 @@ from typing import NamedTuple
 OMISSION = "…"
 VERDICT = re.compile(
     r"\b(?:PASS(?:ED)?|FAIL(?:ED)?|UNDECIDED|undecided|violated|(?:not )?linearizable)\b"
-    r"|(?<=\d )(?:passed|failed)\b(?! request)"  # pytest's summary
-    r"|(?<=  )(?:yes\b|no(?=:| in \d))"  # a sweep's table
+    r"|(?<=\d )(?:passed|failed)\b(?! request)"  # pytest's summary, and a sweep's table
+    r"|(?<=  )(?:yes\b|no(?=:))"  # a sweep's table
     r"|\b(?:error|warning|note)\[[\w-]+\]"
     r"|lesson is (?:in)?complete"
 )

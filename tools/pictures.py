@@ -61,7 +61,7 @@ def render(figure: Figure) -> bytes:
     return png.getvalue()
 
 
-def screenshot(page: Path, browser: str, part: str = "", height: int = 690) -> bytes:
+def screenshot(page: Path, browser: str, part: str = "", height: int = 720) -> bytes:
     """Return a PNG of an HTML file, or of the `part` that a CSS selector names, in this browser."""
     with sync_playwright() as playwright:
         chromium = playwright.chromium.launch(executable_path=browser, args=BROWSER_OPTIONS)
@@ -120,10 +120,10 @@ def main() -> None:
             command(["init", "stack.yml"])
         save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
-        table = simswarm.sweep("outage.yaml", seeds=10, grid={"cluster.managers": [3, 5, 7]})
-        save(render(table.plot("converged").figure), "convergence.png")
-        by_managers = table.plot("leader_elected", by="cluster.managers")
-        save(render(by_managers.figure), "election-by-managers.png")
+        heartbeat = "cluster.dispatcher_heartbeat"
+        table = simswarm.sweep("outage.yaml", seeds=10, grid={heartbeat: ["1s", "2s", "5s"]})
+        save(render(table.plot("converged", kind="phases").figure), "convergence.png")
+        save(render(table.plot("converged", by=heartbeat).figure), "convergence-by-heartbeat.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
             print("the screenshots are kept as they are: install chromium to draw them")

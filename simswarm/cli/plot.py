@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from simswarm.swarm.base.trace import TraceRecord
 
 GOSSIP_KINDS = ("spread", "views", "stale")
-SWEEP_KINDS = ("ecdf", "band")
-RUN_KINDS = ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS)
+SWEEP_KINDS = ("ecdf", "band", "phases")
+RUN_KINDS = ("tasks", "roles", "requests", "exposure", "topology", "phases", *GOSSIP_KINDS)
 
 SOURCE = Annotated[
     Path,
@@ -42,9 +42,9 @@ KIND = Annotated[
     typer.Option(
         "--kind",
         metavar="KIND",
-        help="The kind of figure. For a sweep: ecdf (default) or band (default with --by). "
-        "For a run: tasks (default), roles, requests, exposure or topology; spread, "
-        "views or stale show gossip. topology also accepts a scenario file.",
+        help="The kind of figure. For a sweep: ecdf (default), band (default with --by) or "
+        "phases. For a run: tasks (default), roles, requests, exposure, phases or topology; "
+        "spread, views or stale show gossip. topology also accepts a scenario file.",
     ),
 ]
 
@@ -103,8 +103,9 @@ def plot(
     except InvalidSpec as error:
         raise InvalidUsage(f"--out {error.message}") from error
     if str(source) == "last" and not source.exists():
-        needs_sweep = kind in SWEEP_KINDS or metric is not None or by is not None
-        source = find_latest(sweeps=needs_sweep or kind not in RUN_KINDS, runs=not needs_sweep)
+        needs_sweep = kind in ("ecdf", "band") or metric is not None or by is not None
+        needs_run = kind in RUN_KINDS and kind not in SWEEP_KINDS
+        source = find_latest(sweeps=needs_sweep or not needs_run, runs=not needs_sweep)
         print_status(f"plotting {source}")
     source = _resolve_source(source)
     is_sweep = source.is_dir()
@@ -145,7 +146,7 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
             f"{folder}: this sweep measured nothing; add an expectation such as `converged`, "
             "or list expectations under `sweep.measure`"
         )
-    name = table.resolve_name(metric) if metric else table.measures[0]
+    name = table.resolve_name(metric) if metric else table.choose_measure(kind)
     if name not in table.measures:
         measured = ", ".join(table.measures)
         raise InvalidUsage(f"--metric {name}: expected a metric of this sweep ({measured})")
@@ -156,10 +157,10 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         raise InvalidUsage(f"--by {by}: {varied}; name one path, or a unique suffix of it")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band requires --by; {varied}")
-    if metric is None and len(table.measures) > 1:
+    if metric is None and len(table.measures) > 1 and kind != "phases":
         others = ", ".join(f"'{other}'" for other in table.measures[1:])
         print_status(f"plotting the metric '{name}'; use --metric to choose another: {others}")
-    paths = [by] if by and kind == "ecdf" else table.grid
+    paths = [by] if by and kind != "band" else table.grid
     samples = table.samples(name, paths)
     for label, sample in samples.items():
         print_status(f"  {label}: {plural(sample.size, 'run')}  {table.summarize(name, sample)}")
@@ -239,6 +240,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import count_requests, open_bundle, translate_bundle_errors
     from simswarm.cli.options import parse_time_option
     from simswarm.report.plots.kinds import PLOTS
+    from simswarm.report.plots.phases import plot_run_phases
 
     opened = open_bundle(str(bundle))
     if kind == "requests":
@@ -252,6 +254,8 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
         if kind in GOSSIP_KINDS and all(record.kind != "overlay.network" for record in records):
             records = _rerun_with_gossip(opened, end)
         try:
+            if kind == "phases":
+                return plot_run_phases(opened.result["expectations"])
             if seconds is None:
                 return PLOTS[kind](records, end)
             return PLOTS[kind](records, end, at=seconds)

@@ -52,7 +52,7 @@ def test_one_pass_corrects_each_example_with_its_own_output(page):
         ("…\nPASS web is up\n…\n", "PASS db is up\nUNDECIDED web is up\n"),
         ("…\nPASS  web is up  in 3 s\n…\n", "PASS  db is up  in 3 s\nFAIL  web is up  no task\n"),
         ("PASS…\n", "UNDECIDED web\n"),
-        ("5%  yes\n", "5%  no in 2: web\n"),
+        ("5%  yes\n", "5%  2 failed: web\n"),
         ("…\nm1 steps down\n…\n", "web has converged\n"),
     ],
 )

@@ -66,7 +66,7 @@ def format_table(summaries: Sequence[CellSummary], width: int) -> list[str]:
     lines = [line for block in blocks for line in (*_format_block(block), "")]
     text = "\n".join(entry for column in columns for entry in column[1:])
     if has_several_seeds:
-        lines.append("values: median (p10..p90) of the seeds; no in N: failed with N seeds")
+        lines.append("values: median (p10..p90) of the seeds")
     if ">" in text:
         lines += build_censoring_notes(
             _collect_sample(results.values())
@@ -142,16 +142,18 @@ def _format_check(results: Collection[CheckResult], runs: int) -> str:
         return "-"
     counts = Counter(result.verdict for result in results)
     verdicts = ", ".join(
-        word if runs == 1 else f"{word} in {counts[verdict]}"
-        for verdict, word in (("fail", "no"), ("undecided", "undecided"))
+        word if runs == 1 else f"{counts[verdict]} {word}"
+        for verdict, word in (("fail", "no" if runs == 1 else "failed"), ("undecided", "undecided"))
         if counts[verdict]
     )
     unit = max(result.unit for result in results)  # A run that ended in a bug has no unit.
     causes = {result.cause for result in results}
     values = _format_sample(_collect_sample(results), unit)
-    if len(causes) == 1:
-        values = causes.pop() or values
-    return ": ".join(filter(None, (verdicts, values))) or "yes"
+    cause = causes.pop() if len(causes) == 1 else None
+    if cause or runs == 1:
+        return ": ".join(filter(None, (verdicts, cause or values))) or "yes"
+    # The values describe all runs, which they wouldn't seem to do after a count of failures.
+    return ", ".join(filter(None, (values, verdicts))) or "yes"
 
 
 def _collect_sample(results: Collection[CheckResult]) -> Sample:

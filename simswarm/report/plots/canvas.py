@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from math import ceil
 from textwrap import wrap
 from typing import TYPE_CHECKING
 
@@ -96,7 +97,7 @@ class Canvas:
                 bbox_to_anchor=(1, 1),
             )
 
-    def add_bottom_legend(self) -> None:
+    def add_bottom_legend(self, columns: int = 1) -> None:
         """Put a legend with the notes below a new figure, and make the figure taller to fit."""
         if not self.is_own_figure:
             return
@@ -111,10 +112,11 @@ class Canvas:
             alignment="left",
             frameon=False,
             fontsize=9,
+            ncols=columns,
             loc="outside lower left",
         )
         legend.get_title().set_parse_math(False)
-        self.grow(0.19 * sum(map(len, entries)) + 0.16 * len(notes))
+        self.grow(0.19 * ceil(sum(map(len, entries)) / columns) + 0.16 * len(notes))
 
     def finish(self, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> Drawing:
         """Return the drawing with its data. The caller's axes get their legend now."""

@@ -113,7 +113,8 @@ class Trace(tuple[TraceRecord, ...]):
             return plot_topology(cluster, ax=ax)
         if kind not in PLOTS:
             raise InvalidSpec(
-                f"unknown plot '{kind}'; available plots: {', '.join(PLOTS)}, topology"
+                f"unknown plot '{kind}'; available plots: {', '.join(PLOTS)}, topology, "
+                "and phases for a finished run"
             )
         return PLOTS[kind](self, end, ax=ax)
 
@@ -275,15 +276,19 @@ class Run:
         """Return a figure of the run, as `simswarm plot` draws it.
 
         Args:
-            kind: The kind of figure, such as `tasks`, `roles`, `requests` or `topology`.
+            kind: The kind of figure, such as `tasks`, `roles`, `requests`, `phases` or `topology`.
             ax: The Matplotlib axes to draw on. The default is a new figure.
 
         Raises:
             InvalidSpec: The kind is unknown. The message lists the valid kinds.
         """
-        drawing = self.trace.plot(
-            kind, self.result["simulated_seconds"], self.scenario.cluster, ax=ax
-        )
+        from simswarm.report.plots.phases import plot_run_phases
+
+        if kind == "phases":
+            drawing = plot_run_phases(self.result["expectations"], ax)
+        else:
+            end = self.result["simulated_seconds"]
+            drawing = self.trace.plot(kind, end, self.scenario.cluster, ax=ax)
         return replace(drawing, input_files=self.scenario.origin.input_files)
 
     def _recording(self) -> Recording:
