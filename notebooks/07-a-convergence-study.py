@@ -91,9 +91,11 @@ scaling_runs = pd.DataFrame(scalings)
 scaling_times = scaling_runs.pivot_table("converged", REPLICAS, WORKERS, aggfunc="median")
 scaling_times.round(1)
 
+# %%
+scalings.plot(kind="phases")
+
 # %% [markdown]
-# By default, an engine starts one container every 100 ms, so the time grows with the number of replicas per node. The manager runs tasks too, so
-# 2 workers make 3 nodes. Here, the larger swarm is the faster one.
+# Only the phase `start` grows, because an engine starts one container every 100 ms. Here, the larger swarm is the faster one.
 #
 # ## The election timeout
 #

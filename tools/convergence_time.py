@@ -16,9 +16,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from simswarm.analysis.sweep.job import BUG, Cell, Job, run_job
+from simswarm.analysis.sweep.phases import average_phases
 from simswarm.analysis.sweep.sweep import sample
 from simswarm.files.userfiles import write_file
 from simswarm.parallel.executor import create_process_pool
+from simswarm.report.phases import Phase, format_phases
 from simswarm.report.plots.figure import COLOURS, FAULT, Drawing, new_figure
 from simswarm.report.plots.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
@@ -93,6 +95,8 @@ PANELS = (
     Panel("heartbeat", "heartbeat period in s", (1, 5, 10, 20)),
 )
 Samples = Mapping[Point, Sample]
+Phases = Mapping[Point, Mapping[str, float]]
+"""The mean seconds of each phase."""
 
 PAGE = """\
 # Convergence time
@@ -111,23 +115,23 @@ is ready.
 Each panel varies one parameter. The others stay at {base.workers} workers, {base.replicas} replicas
 of `batch`, {base.loss} % loss, and Docker's default of {base.heartbeat} s for the agents' heartbeat
 (`--dispatcher-heartbeat`). A run that hasn't converged after {limit} s is censored; so is a
-quantile that falls among such runs. Times are simulated seconds.
+quantile that falls among such runs. Times are simulated seconds. In the mean of each
+[phase](../docs/reference/conditions.md#phases), a censored run counts with the time that it waited.
 
-| parameter | value | runs | censored | 10 % | median | 90 % |
-| --- | ---: | ---: | ---: | ---: | ---: | ---: |
+| parameter | value | runs | censored | 10 % | median | 90 % | mean phases |
+| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |
 {table}
 
-The time consists of an election, the six heartbeat periods that a new leader waits for nodes to
-report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
-no time, so the first panel doesn't show the load on a real manager. An engine starts one container
-every 100 ms, so the second panel rises once each surviving node has to start many replacements.
-Every lost packet costs a retransmission timeout, so the third panel is worse than TCP with fast
-retransmission.
+In the simulator processing takes no time, so the first panel doesn't show the load on a real
+manager. Every lost packet costs a retransmission timeout, so the third panel is worse than TCP with
+fast retransmission.
 """
 
 
-def measure(points: Sequence[Point], seeds: Sequence[int], run: Callable = map) -> Samples:
-    """Return the seconds until convergence at each point; `run` maps a function over jobs.
+def measure(
+    points: Sequence[Point], seeds: Sequence[int], run: Callable = map
+) -> tuple[Samples, Phases]:
+    """Return the convergence times and phases of each point; `run` maps a function over jobs.
 
     Raises:
         RuntimeError: a run crashed, or failed although it converged in time.
@@ -142,18 +146,20 @@ def measure(points: Sequence[Point], seeds: Sequence[int], run: Callable = map) 
     for row in rows:
         if row["verdict"] == BUG or (row["verdict"] == "pass") == (row["converged"] is None):
             raise RuntimeError(f"{points[row['cell']]}: unexpected result {row}")
-    return {
-        point: sample([row for row in rows if row["cell"] == number], "converged")
-        for number, point in enumerate(points)
-    }
+    groups = {point: [row for row in rows if points[row["cell"]] == point] for point in points}
+    return (
+        {point: sample(group, "converged") for point, group in groups.items()},
+        {point: average_phases("", group, "converged").phases for point, group in groups.items()},
+    )
 
 
-def table(samples: Samples) -> list[dict]:
+def table(samples: Samples, phases: Phases) -> list[dict]:
     """Return a row for each point of each panel; a quantile that wasn't reached is None."""
     return [
         {"parameter": panel.title, "value": value}
         | {"runs": samples[point].size, "censored": len(samples[point].waited)}
         | {name: samples[point].quantile(share) for name, share in SHARES.items()}
+        | {phase.key: phases[point].get(phase.key, 0.0) for phase in Phase}
         for panel in PANELS
         for value, point in zip(panel.values, panel.points(), strict=True)
     ]
@@ -200,7 +206,8 @@ def page(rows: Sequence[dict], origin: str) -> str:
         times = [
             format_bound(LIMIT) if row[name] is None else f"{row[name]:.1f}" for name in SHARES
         ]
-        lines.append(f"| {' | '.join([*counts, *times])} |")
+        phases = format_phases({phase.key: row[phase.key] for phase in Phase})
+        lines.append(f"| {' | '.join([*counts, *times])} | {phases} |")
     text = "\n".join(lines)
     return PAGE.format(
         origin=origin, name=NAME, scenario=SCENARIO, base=Point(), limit=LIMIT, table=text
@@ -218,7 +225,7 @@ def main() -> None:
     origin = written_by(f"{parser.prog} --seeds {options.seeds}")
     points = list(dict.fromkeys(point for panel in PANELS for point in panel.points()))
     with create_process_pool() as pool:
-        rows = table(measure(points, range(1, options.seeds + 1), pool.map))
+        rows = table(*measure(points, range(1, options.seeds + 1), pool.map))
     options.out.mkdir(parents=True, exist_ok=True)
     draw(rows).save(options.out / NAME)
     text = page(rows, origin)

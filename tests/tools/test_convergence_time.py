@@ -12,13 +12,15 @@ LOSSY = Point(loss=50)
 
 def rows() -> list[dict]:
     samples = {point: Sample((40.0, 50.0, 60.0)) for panel in PANELS for point in panel.points()}
-    return table(samples | {LOSSY: Sample((70.0,), (181.0, 181.0))})
+    phases = {point: {"election": 10.0, "detection": 40.0} for point in samples}
+    return table(samples | {LOSSY: Sample((70.0,), (181.0, 181.0))}, phases)
 
 
 @pytest.mark.slow
 def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_converges():
     fast, usual, cut = Point(3, heartbeat=1), Point(3), Point(3, loss=100)
-    samples = measure([fast, usual, cut], [1])
+    samples, phases = measure([fast, usual, cut], [1])
+    assert phases[fast]["detection"] + 15 < phases[usual]["detection"]
     assert samples[fast].reached[0] + 15 < samples[usual].reached[0]
     assert samples[cut].reached == ()
     assert samples[cut].waited[0] >= LIMIT
@@ -28,7 +30,7 @@ def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_conve
 def test_more_replicas_take_longer_to_replace():
     few = Point(3)
     many = Point(3, replicas=720)
-    samples = measure([few, many], [1])
+    samples, _ = measure([few, many], [1])
     # Four surviving nodes start 60 replacements each, one every 100 ms.
     assert samples[few].reached[0] + 3 < samples[many].reached[0]
 
@@ -41,7 +43,7 @@ def test_a_run_that_fails_for_another_reason_is_not_drawn():
 
 def test_the_page_has_no_time_for_quantiles_that_were_not_reached():
     text = page(rows(), "Written by me")
-    assert "| packet loss in % | 40 | 3 | 0 | 40.0 | 50.0 | 60.0 |" in text
+    assert "| packet loss in % | 40 | 3 | 0 | 40.0 | 50.0 | 60.0 | election 10.0 s + det" in text
     assert "| packet loss in % | 50 | 3 | 2 | 70.0 | > 180 s | > 180 s |" in text
 
 
