@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from simswarm.live.supervisor.state import SwarmKind
+from simswarm.live.hosts.plan import SwarmKind
 
 
 class LiveOptions(NamedTuple):

@@ -16,9 +16,8 @@ from simswarm.live.hosts import start
 from simswarm.live.hosts.fleet import Fleet
 from simswarm.live.hosts.image import ensure_host_image
 from simswarm.live.hosts.machine import Machine
-from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.hosts.plan import HostPlan, MachineRecord, SwarmKind
 from simswarm.live.hosts.requirements import MISSING_IPVS
-from simswarm.live.supervisor.state import SwarmKind
 from simswarm.swarm.base.errors import Unavailable
 
 PLAN = HostPlan((MachineRecord("", (("DOCKER_HOST", "unix://"),)),), ("m1",), "bookworm")

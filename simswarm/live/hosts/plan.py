@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.versions import OLDEST, Version, version
 
+SwarmKind = Literal["simswarm", "docker"]
+"""The implementation that the nodes run: simswarm's or Docker's."""
 FIRST_PORT = 14801
 """The first of the consecutive UDP ports on which hosts publish their cross-machine tunnels."""
 RELEASES = ("forky", "trixie", "bookworm")

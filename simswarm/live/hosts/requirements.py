@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.live.hosts.machine import MEBIBYTE, Machine
-from simswarm.live.supervisor.state import SwarmKind
+from simswarm.live.hosts.plan import SwarmKind
 from simswarm.swarm.base.words import plural
 from simswarm.worlds.live.docker import translate_engine_errors
 

@@ -18,13 +18,12 @@ from simswarm.live.hosts.image import (
     list_host_images,
 )
 from simswarm.live.hosts.machine import Machine
-from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.live.hosts.plan import HostPlan, MachineRecord, SwarmKind
 from simswarm.live.hosts.requirements import (
     MachineProblem,
     find_engine_problems,
     find_kernel_problems,
 )
-from simswarm.live.supervisor.state import SwarmKind
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.guest import bridge_filter

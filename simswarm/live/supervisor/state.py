@@ -34,12 +34,12 @@ import stat
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import msgspec
 
 from simswarm.files.userfiles import make_folder, open_for_append, remove_file, write_file
-from simswarm.live.hosts.plan import HostPlan
+from simswarm.live.hosts.plan import HostPlan, SwarmKind
 from simswarm.live.supervisor.processes import find_node_processes
 from simswarm.quoting import quote
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
@@ -57,9 +57,6 @@ NODE_NAME_HINT = "use at most 64 letters, digits, '-', '_' and '.'"
 _TEMPORARY = re.compile(r"\.simswarm-[0-9a-f]+\.part")
 """The name of `swarm.json` while it is written."""
 _UP_FILE = "up"
-
-SwarmKind = Literal["simswarm", "docker"]
-"""The implementation that the nodes run: simswarm's or Docker's."""
 
 
 class NodeRecord(Value, frozen=True):
