@@ -46,7 +46,7 @@ class ReconnectionNarrator:
             return None
         self._described_at = record.t_ns
         return (
-            f"{record.node} reaches {target} again, {format_span(delay)} after the outage: "
+            f"{record.node} reaches {target} again, {format_span(delay)} after the outage ended: "
             "its connection was in backoff"
         )
 

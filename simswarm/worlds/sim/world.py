@@ -305,7 +305,7 @@ class SimulatedWorld(World):
         """Power off a machine whose node is down, so that it no longer refuses connections."""
         host = self.host(name)
         assert not host.up, "the node must be down before its machine is powered off"
-        host.port.powered = False
+        self._shared.network.on_powered_off(host.port)
 
     def crash_at_effect(self, name: str, count: int, lose: Lose = "nothing") -> bool:
         """Crash a node just before it performs its `count`-th effect from now on (1: the next).

@@ -48,3 +48,6 @@ def test_a_patch_waits_until_the_leader_reaches_the_rebooted_manager(seed):
     (reached,) = (record.t for record in run.trace if record.kind == "raft.reconnected")
     steps = {record.get("step"): record.t for record in run.trace if record.kind == "patch.step"}
     assert steps["back"] >= reached
+    # The connection was closed before the power went off, so TCP has no backoff.
+    assert run.result["raft"]["term"] == 1
+    assert reached - steps["off"] < 30 + 1 + 10

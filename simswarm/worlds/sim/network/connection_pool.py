@@ -107,4 +107,4 @@ class ConnectionPool:
         """Close a connection, because the kernel of its killed peer has closed the other end."""
         for connection in self:
             if connection.source is source and connection.target is target:
-                connection.close_if_reset()
+                connection.on_closed_by_peer()

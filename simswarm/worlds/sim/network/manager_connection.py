@@ -242,6 +242,11 @@ class ManagerConnection:
         if self.state is State.OPEN and self._is_reachable and self._is_stale:
             self._on_lost()
 
+    def on_closed_by_peer(self) -> None:
+        """Handle the FIN of an ended process, which arrives even if its machine is off by now."""
+        if self.state in (State.OPEN, State.RETRANSMITTING) and self._is_stale:
+            self._on_lost()
+
     def _on_lost(self) -> None:
         self.close()
         if not self.source.reconnects_on_demand:

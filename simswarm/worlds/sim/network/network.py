@@ -218,6 +218,11 @@ class Network:
             lost = _ConnectionLost(name, peer.incarnation, port.name, channel, port.incarnation)
             self._env.call_at(at, self._on_connection_lost, lost)
 
+    def on_powered_off(self, port: Port) -> None:
+        """Silence a host whose process has already ended."""
+        port.powered = False
+        self.manager_connections.on_paths_changed()
+
     def _list_connections(self, port: Port) -> dict[tuple[str, Channel], Instant]:
         """List a node's connections: peer, channel, and when a close sent now would arrive.
 
