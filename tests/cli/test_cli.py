@@ -706,7 +706,7 @@ def test_a_planted_bug_that_aborts_the_run_is_a_failure_and_no_bug_report(cli, h
         "events:\n"
         "- {at: 1s, partition: m1, for: 40s}\n"
         "- {at: 2s, docker: --host m1 network create -d overlay x, may_fail: true}\n"
-        "until: 90s\n"
+        "until: 150s\n"
     )
     code, _, err = cli("run", "planted.yaml")
     assert code == 1

@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:dd9f16b01b3a91cf64828546bfc74eea5f6ee1600514b2af6babcb6b7922b2ff"
+DIGEST = "sha256:a247d75721e25a94bc449dbfb901de92d2e8eb4cbd3cc15c12d55ad6b5637d7e"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1
