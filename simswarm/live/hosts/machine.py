@@ -123,24 +123,24 @@ class Machine:
 
     def run_script(self, swarm: str, image: str, script: str, network: str = "none") -> str:
         """Run a shell script in a temporary container, and return the script's output."""
-        settings = self.client.create_host_config(
+        return self._run_container(
+            swarm,
+            image,
+            ["sh", "-c", script],
             network_mode=network,
             cap_add=["NET_ADMIN"] if network == "none" else [],
             device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
         )
-        return self._run_container(swarm, image, ["sh", "-c", script], settings)
 
     def run_privileged(self, swarm: str, image: str, command: Sequence[str]) -> None:
         """Run a command in a temporary container with the machine's network and processes."""
-        settings = self.client.create_host_config(
-            privileged=True, network_mode="host", pid_mode="host"
+        self._run_container(
+            swarm, image, command, privileged=True, network_mode="host", pid_mode="host"
         )
-        self._run_container(swarm, image, command, settings)
 
-    def _run_container(
-        self, swarm: str, image: str, command: Sequence[str], settings: dict[str, Any]
-    ) -> str:
-        settings["LogConfig"] = types.LogConfig(type="json-file")
+    def _run_container(self, swarm: str, image: str, command: Sequence[str], **options: Any) -> str:
+        log_config = types.LogConfig(type="json-file")
+        settings = self.client.create_host_config(log_config=log_config, **options)
 
         def run() -> tuple[int, str]:
             container = self.client.create_container(
