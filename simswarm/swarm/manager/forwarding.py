@@ -172,11 +172,12 @@ class ApiProxy:
         """Handle a broken stream to or from another manager.
 
         On `CALLS`, the connection was closed: pending calls are resent, and calls from that manager
-        are dropped. On `CONTROL`, which carries streamed responses, the streaming calls fail.
+        are dropped. On `CONTROL`, which carries streamed responses, and on `RELAY`, whose timeout
+        shows that the leader is silent, the streaming calls fail.
         """
         for open_call in tuple(self._open.values()):
             if open_call.state is _CallState.SENT and open_call.leader == target:
-                if open_call.is_streaming and channel is Channel.CONTROL:
+                if open_call.is_streaming and channel in (Channel.CONTROL, Channel.RELAY):
                     self._finish_call(open_call, _build_error_response(Unavailable(CUT_OFF_TEXT)))
                 elif not open_call.is_streaming and channel is Channel.CALLS:
                     self._wait_for_leader(open_call, may_refuse=True)

@@ -295,7 +295,7 @@ class Manager:
             self.replica.consensus.on_peer_lost(target, channel)
         if channel in (Channel.CONTROL, Channel.HEARTBEAT, Channel.RELAY):
             self._forwarder.on_peer_lost(target)
-        if channel in (Channel.CONTROL, Channel.CALLS):
+        if channel in (Channel.CONTROL, Channel.RELAY, Channel.CALLS):
             self._calls.on_peer_lost(target, channel)
         if channel in (Channel.CONTROL, Channel.RELAY) and self._loops is not None:
             self._loops.dispatcher.on_peer_lost(target)

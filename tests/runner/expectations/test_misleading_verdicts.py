@@ -24,7 +24,8 @@ pytestmark = pytest.mark.slow
 def test_a_leader_that_steps_down_at_once_does_not_count(within, verdict):
     run = simswarm.run(
         f"{SWARM}events: [{{id: q, at: 5s, crash: majority, for: 60s}}]\n"
-        f"expect: [{{leader_elected: {{after: q, within: {within}}}}}]\n"
+        f"expect: [{{leader_elected: {{after: q, within: {within}}}}}]\n",
+        seed=3,  # The third manager reconnects just after the election, and deposes the winner.
     )
     brief, lasting = run.result["raft"]["leader_changes"][-2:]
     assert 5 < brief["at"] < 95 < lasting["at"]

@@ -55,10 +55,11 @@ class ConnectionPool:
         members = source.list_raft_members() if source.list_raft_members else ()
         if members is peers.members:
             return peers
-        unchanged = [member.address for member in members if member in peers.members]
+        changed = {member.address for member in members if member not in peers.members}
+        changed |= {member.address for member in peers.members if member not in members}
         peers.members = members
         for name, connection in peers.connections.items():
-            is_outdated = name not in unchanged or source.name not in unchanged
+            is_outdated = name in changed or source.name in changed
             # A working connection still delivers its last messages to a removed member.
             if is_outdated and not connection.is_working:
                 connection.close()
