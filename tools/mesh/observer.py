@@ -103,7 +103,8 @@ class Observer:
 
     async def _follow_table(self, node: str) -> None:
         ingress = self._hosts[node].path_of("/run/docker/netns/ingress_sbox")
-        while not ingress.exists():
+        # dockerd creates an empty file first, and then mounts the namespace on it.
+        while not ingress.exists() or ingress.stat().st_dev == ingress.parent.stat().st_dev:
             await asyncio.sleep(POLL_INTERVAL)
         with Path("/proc/thread-self/ns/net").open("rb") as home:
             enter(ingress)
