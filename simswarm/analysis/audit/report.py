@@ -291,7 +291,7 @@ def _replaces_task(setup: Setup, experiment: Experiment, name: str, effect: Effe
         case Crash() if setup.baseline is not None:
             return any(node in experiment.nodes for node in setup.get_baseline_nodes(name))
         case Release(service) if service == name:
-            return effect.update == "completed" or not setup.profiles[name].starts_first
+            return effect.update == "completed" or not setup.profiles[name].safety.starts_first
     return isinstance(experiment, Patch)
 
 

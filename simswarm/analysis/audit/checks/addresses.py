@@ -50,6 +50,6 @@ def _describe_node_binding(context: Context, profile: Profile) -> str | None:
         return f"port {ports[0].published} has mode: host, so it is open only on the task's node"
     image = context.setup.audit_input.scenario.behaviour(spec)
     is_client = image.listen == "never" or is_queue_worker(spec.task.container)
-    if profile.uses_host_network and not (is_client or profile.may_run_once):
+    if profile.safety.uses_host_network and not (is_client or profile.may_run_once):
         return "on the host network, its ports are open only on the task's node"
     return None

@@ -49,7 +49,7 @@ def _explain_broken_release(finding: Finding, profile: Profile) -> str | None:
     """Return the reason why no setting protects a service with data from a broken release."""
     if _has_equivalent_replicas(profile):
         return None
-    if not profile.may_roll_back:
+    if not profile.safety.may_roll_back:
         return NO_ROLLBACK
     # After an outage, the rollback that the file asks for didn't happen.
     return None if finding.severity == "outage" else STOPS_FIRST

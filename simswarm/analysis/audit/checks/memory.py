@@ -32,7 +32,7 @@ def _may_fill_node(setup: Setup) -> bool:
 
     def compute_worst_usage(profile: Profile) -> int:
         tasks = profile.tasks if profile.is_replicated else 1
-        overlap = 2 if profile.starts_first else 1
+        overlap = 2 if profile.safety.starts_first else 1
         return tasks * overlap * get_peak_memory(scenario, profile.spec)
 
     profiles = setup.profiles.values()
@@ -54,7 +54,9 @@ def list_memory_tests(setup: Setup, fault_free: Observation) -> Iterator[MemoryT
             yield from (MemoryTest(Crash((node,), seed=seed)) for node in setup.nodes)
         yield MemoryTest(Patch())
     for name, profile in setup.profiles.items():
-        if profile.starts_first and get_peak_memory(setup.audit_input.scenario, profile.spec):
+        if profile.safety.starts_first and get_peak_memory(
+            setup.audit_input.scenario, profile.spec
+        ):
             yield MemoryTest(Release(name, "good"))
 
 

@@ -16,8 +16,8 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.analysis.audit.inputs.audit_input import AuditInput
 from simswarm.analysis.audit.services.profiles import Profile, build_profiles
-from simswarm.analysis.audit.services.storage import Data
 from simswarm.scenario.one_shots import find_short_lived_services, infer_one_shots
+from simswarm.scenario.programs.storage import Data
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.specs import Replicated, ReplicatedJob
 

@@ -90,7 +90,7 @@ def list_experiments(setup: Setup) -> list[Experiment]:
 def _may_get_stuck_on_one_node(setup: Setup, profile: Profile) -> bool:
     """Return True if only the assumed nodes may give a new task its place next to the old one."""
     is_assumed = setup.audit_input.cluster_knowledge is ClusterKnowledge.NONE
-    needs_place = profile.starts_first and get_max_tasks_per_node(profile.spec) > 0
+    needs_place = profile.safety.starts_first and get_max_tasks_per_node(profile.spec) > 0
     return is_assumed and needs_place and profile.may_move and _fits_on_one_node(setup)
 
 

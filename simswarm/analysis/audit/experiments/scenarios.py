@@ -196,7 +196,7 @@ def has_requests(setup: Setup, experiment: Experiment) -> bool:
     if not isinstance(experiment, Release) or experiment.kind not in ("good", "broken"):
         return False
     profile = setup.profiles[experiment.service]
-    overlaps = profile.tasks > 1 or profile.starts_first
+    overlaps = profile.tasks > 1 or profile.safety.starts_first
     return overlaps and profile.route is not None and profile.route.flow is not None
 
 

@@ -5,6 +5,8 @@
     changes.py     combines proposals into an override
     trials.py      repeats the experiments with the changes, and keeps those that help
 
+The rules behind I1, I2 and I6 are in `scenario/safe_changes.py`.
+
 Invariants:
     I1. A service that may hold state gets neither more replicas nor `start-first`.
     I2. A service with data gets no automatic rollback that it doesn't ask for: the old version

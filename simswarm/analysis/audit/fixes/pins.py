@@ -107,7 +107,7 @@ def _propose_pin(setup: Setup, profile: Profile, pin: Pin) -> Proposal:
             "quorum members that share a node get pinned to that same node; "
             "to separate them, move a member and its data to another node"
         )
-    if profile.starts_first:
+    if profile.safety.starts_first:
         keys = {**keys, **STOP_FIRST}
         tradeoff.append("deploys use order: stop-first, so that two tasks never share the data")
     return Proposal(description, keys, tuple(tradeoff), pin)

@@ -22,7 +22,7 @@ from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import REPLICAS_KEY, Obstacle
 from simswarm.analysis.audit.fixes.pins import plan_node_pins, propose_data_fix
 from simswarm.analysis.audit.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal, Suggestion
-from simswarm.analysis.audit.fixes.releases import choose_start_period, propose_release_fix
+from simswarm.analysis.audit.fixes.releases import propose_release_fix
 from simswarm.analysis.audit.fixes.safety import (
     AFTER_PIN,
     IF_CAPACITY,
@@ -30,7 +30,6 @@ from simswarm.analysis.audit.fixes.safety import (
     IF_STATELESS,
     UNSAFE,
     advise_on_copies,
-    is_capacity_unknown,
     is_data_safe_during_restart,
     is_restart_triggering_key,
 )
@@ -41,6 +40,7 @@ from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
 from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
+from simswarm.scenario.safe_changes import Risk, choose_start_period
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.folders import Folders
@@ -288,7 +288,7 @@ def _propose_fix(setup: Setup, finding: Finding, profile: Profile, pin: Pin | No
         case "never-restarted":
             return _propose_restart_fix(setup, profile.restart)
         case "slow-start":
-            period = choose_start_period(setup, profile)
+            period = choose_start_period(setup.get_start_up_time(profile.name))
             keys = {("healthcheck", "start_period"): format_duration(period)}
             tradeoff = (
                 "applying it restarts the tasks",
@@ -383,10 +383,12 @@ def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> 
         return Proposal(_advise_on_constraints(setup, profile))
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")
-    if profile.may_hold_state:
-        return Proposal(f"replicas: 2, {IF_STATELESS}")
-    if profile.uses_host_network:
-        return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible")
-    if is_capacity_unknown(setup, profile):
-        return Proposal(f"replicas: 2, {IF_CAPACITY}")
-    return Proposal("replicas: 2", {REPLICAS_KEY: 2}, ("one more task",))
+    match profile.safety.list_replica_risks(has_room=setup.audit_input.is_cluster_known):
+        case []:
+            return Proposal("replicas: 2", {REPLICAS_KEY: 2}, ("one more task",))
+        case [Risk.DATA | Risk.UNKNOWN_STATE, *_]:
+            return Proposal(f"replicas: 2, {IF_STATELESS}")
+        case [Risk.HOST_NETWORK, *_]:
+            return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible")
+        case _:
+            return Proposal(f"replicas: 2, {IF_CAPACITY}")

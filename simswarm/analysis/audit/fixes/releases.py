@@ -18,38 +18,31 @@ from simswarm.analysis.audit.fixes.safety import (
     IF_CAPACITY,
     IF_STATELESS,
     UNSAFE,
-    is_capacity_unknown,
     is_data_safe_during_restart,
 )
 from simswarm.analysis.audit.services.profiles import Profile
-from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
+from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.programs.traefik.settings import read_provider
-from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
 
 _NO_FAILURE_RATIO = 0.001
 """A ratio that tolerates no failed task. Docker ignores a 0 in an override file."""
-_START_MARGIN = 3
-"""The multiple of the start-up time that a fix allows for. The slow-start experiment uses twice."""
-
-
-def choose_start_period(setup: Setup, profile: Profile) -> Duration:
-    """Return a `start_period` that is well above the start-up time of a service."""
-    return max(MINUTE, _START_MARGIN * setup.get_start_up_time(profile.name))
 
 
 def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> Proposal:
     """Return update settings that contain a broken release, or make a good release seamless."""
-    needs_own_node = bool(get_max_tasks_per_node(profile.spec)) or profile.uses_host_network
-    can_overlap = not (
-        profile.may_hold_state or needs_own_node or is_capacity_unknown(setup, profile)
-    )
+    # On a known cluster, the trial of the fix shows whether there is room.
+    has_room = setup.audit_input.is_cluster_known
+    can_overlap = not profile.safety.list_start_first_risks(has_room=has_room)
     lacks_health_check = profile.route is not None and not profile.has_health_check
     # A host port closes with its task, however healthy the other tasks are.
     closes_port = bool(host_ports(profile.spec) and profile.route and not profile.route.path[1:])
     can_serve_meanwhile = _has_spare_task(profile, can_overlap=can_overlap) and not closes_port
     # Only a health check keeps requests away from a task that is starting, or that stays broken.
-    if lacks_health_check and (not profile.may_roll_back if is_broken else can_serve_meanwhile):
+    if lacks_health_check and (
+        not profile.safety.may_roll_back if is_broken else can_serve_meanwhile
+    ):
         return _suggest_health_check(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
     build = partial(
         _build_update_settings,
@@ -67,7 +60,9 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
     if lacks_health_check and can_serve_meanwhile:
         return _suggest_health_check(setup, profile, is_broken=is_broken, can_overlap=can_overlap)
     if is_broken and profile.storage.has_versioned_data:
-        return Proposal(STOPS_FIRST if profile.may_roll_back else NO_ROLLBACK, is_limitation=True)
+        return Proposal(
+            STOPS_FIRST if profile.safety.may_roll_back else NO_ROLLBACK, is_limitation=True
+        )
     if profile.tasks == 1 and not can_overlap:
         storage = profile.storage
         if profile.is_bound_to_node_address or storage.has_data_mount or storage.is_store:
@@ -83,7 +78,7 @@ def propose_release_fix(setup: Setup, profile: Profile, *, is_broken: bool) -> P
 
 def _has_spare_task(profile: Profile, *, can_overlap: bool) -> bool:
     """Return True if another task can serve while one task of a service is replaced."""
-    return can_overlap or profile.tasks > 1 or profile.starts_first
+    return can_overlap or profile.tasks > 1 or profile.safety.starts_first
 
 
 def _suggest_health_check(
@@ -127,7 +122,7 @@ def _build_update_settings(
     # Without a health check, the old task stops as soon as the new container has started.
     can_overlap = can_overlap and is_checked
     is_seamless = is_checked and _has_spare_task(profile, can_overlap=can_overlap)
-    if can_overlap and not profile.starts_first:
+    if can_overlap and not profile.safety.starts_first:
         set_update_key("order", "start-first")
         tradeoff.append("two versions run side by side during a deploy")
         reserved = profile.spec.task.reservations
@@ -136,13 +131,13 @@ def _build_update_settings(
     elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
         set_update_key("parallelism", 1)
     if is_broken:
-        if profile.may_roll_back:
+        if profile.safety.may_roll_back:
             if update.failure_action != FailureAction.ROLLBACK:
                 set_update_key("failure_action", "rollback")
         elif update.failure_action == FailureAction.CONTINUE:
             set_update_key("failure_action", "pause")
         # Without a health check, the update moves on before the first broken task has failed.
-        needs_delay = not profile.may_roll_back and profile.tasks > 1 and not is_checked
+        needs_delay = not profile.safety.may_roll_back and profile.tasks > 1 and not is_checked
         if needs_delay and update.delay < 2 * BROKEN_RELEASE_LIFETIME:
             set_update_key("delay", format_duration(2 * BROKEN_RELEASE_LIFETIME))
             tradeoff.append("a deploy takes longer")
@@ -159,18 +154,9 @@ def _build_update_settings(
 
 
 def _get_virtual_ip_label(setup: Setup, profile: Profile) -> str:
-    """Return the label that makes Traefik use the service's virtual IP.
-
-    Return an empty string if the service uses sticky sessions, DNS round robin or Traefik 1 labels.
-    """
-    keys = [key.lower() for key, _ in profile.spec.labels]
-    endpoint = profile.spec.endpoint
-    is_version_1 = any(key.startswith(("traefik.port", "traefik.frontend")) for key in keys)
-    if is_version_1 or any("sticky" in key for key in keys) or (endpoint and endpoint.mode):
-        return ""
+    """Return the label that makes Traefik use the service's virtual IP, or "" if it is unsafe."""
     assert profile.route is not None, "a polled service has a route"
     proxy = setup.services.by_name[profile.route.path[0]]
-    groups = read_provider(proxy.spec.task.container, proxy.configs).label_groups
-    # Traefik ignores a service that mixes the two groups.
-    used = (group for group in groups if any(key.startswith(f"traefik.{group}.") for key in keys))
-    return f"traefik.{next(used, groups[0])}.lbswarm"
+    provider = read_provider(proxy.spec.task.container, proxy.configs)
+    label = profile.safety.choose_virtual_ip_label(provider)
+    return label if isinstance(label, str) else ""

@@ -1,11 +1,10 @@
-"""Decides whether a change to a service is safe, and words the conditions if that is unknown."""
+"""Decides whether a fix may restart a service, and words the conditions of unproven fixes."""
 
 from __future__ import annotations
 
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
-from simswarm.swarm.model.specs import Resources
 
 UNSAFE = "this restarts the task, so first make sure that it keeps its data"
 IF_STATELESS = "if it keeps no state in its container (applications.SERVICE.state: none)"
@@ -59,7 +58,7 @@ def is_data_safe_during_restart(
         return False
     if not storage.has_data_mount:
         return not (storage.is_store or profile.quorum)
-    if profile.starts_first and not gets_stop_first:
+    if profile.safety.starts_first and not gets_stop_first:
         return False
     if not storage.local or not profile.is_replicated:
         return True
@@ -71,14 +70,3 @@ def is_data_safe_during_restart(
 def is_restart_triggering_key(path: tuple[str, ...]) -> bool:
     """Return True if changing a key of a service replaces its tasks."""
     return path[0] in ("healthcheck", "stop_grace_period") or path[1] == "restart_policy"
-
-
-def is_capacity_unknown(setup: Setup, profile: Profile) -> bool:
-    """Return True if it is unknown whether the cluster can fit an additional task of a service.
-
-    This is the case if the task needs a port or resources, and the user has not described the
-    cluster.
-    """
-    task = profile.spec.task
-    needs_capacity = bool(get_max_tasks_per_node(profile.spec)) or task.reservations != Resources()
-    return needs_capacity and not setup.audit_input.is_cluster_known

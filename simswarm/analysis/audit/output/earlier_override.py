@@ -75,7 +75,7 @@ class EarlierOverride:
                 )
                 if not is_pinned:
                     yield f"the constraint 'node.labels.{self.labels[name]} == true' of {name}"
-            keeps_start_first = profile.starts_first and "order" not in deploy.get(
+            keeps_start_first = profile.safety.starts_first and "order" not in deploy.get(
                 "update_config", {}
             )
             if name in self.stop_first_services and storage.has_data_mount and keeps_start_first:

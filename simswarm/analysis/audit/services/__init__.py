@@ -2,8 +2,7 @@
 
 profiles.py       combines the facts about each service
 routes.py         how requests reach it
-storage.py        where it keeps its data
-data_changes.py   whether a new version still finds that data
+data_changes.py   whether a new version still finds its data
 quorums.py        which services replicate each other
 queue_workers.py  whether it is the worker of a job queue
 memory_usage.py   how much memory it is declared to use

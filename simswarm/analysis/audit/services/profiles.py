@@ -1,8 +1,4 @@
-"""Infers a profile of each service in a stack: its nodes, its route, and the state it holds.
-
-Invariant: when in doubt, a service is treated as stateful, so that no fix runs two of its tasks
-concurrently.
-"""
+"""Infers a profile of each service in a stack: its nodes, its route, and the state it holds."""
 
 from __future__ import annotations
 
@@ -18,23 +14,19 @@ from simswarm.analysis.audit.services.routes import (
     has_tool_image,
     is_proxied,
 )
-from simswarm.analysis.audit.services.storage import Storage, infer_storage
 from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
-from simswarm.scenario.model.applications import Application
-from simswarm.scenario.one_shots import may_run_once, runs_known_server
-from simswarm.scenario.programs import proxies
-from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.one_shots import may_run_once
+from simswarm.scenario.programs.services import Services
+from simswarm.scenario.programs.storage import Storage
+from simswarm.scenario.safe_changes import Safety, assess_safety
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
-    FailureAction,
     Replicated,
     RestartPolicy,
     ServiceSpec,
-    UpdateOrder,
     get_desired_task_count,
 )
-from simswarm.worlds.sim.machine.known_images import find_known_image
 
 _NAMES_NODE = re.compile(r"node\.(hostname|id)\s*==", re.IGNORECASE)
 
@@ -50,8 +42,7 @@ class Profile:
     """The nodes that satisfy them too, but are drained, paused or down for now."""
     route: Route | None
     is_tool: bool
-    storage: Storage
-    may_hold_state: bool
+    safety: Safety
     may_run_once: bool
     """True if the service may be a one-off command, which any update could run again."""
     quorum: tuple[str, ...]
@@ -67,6 +58,16 @@ class Profile:
     def name(self) -> str:
         """The service's name."""
         return self.spec.name
+
+    @property
+    def storage(self) -> Storage:
+        """The places where the service keeps its data."""
+        return self.safety.storage
+
+    @property
+    def may_hold_state(self) -> bool:
+        """True unless the tasks are known to hold no state."""
+        return self.safety.state is not None
 
     @property
     def tasks(self) -> int:
@@ -100,18 +101,10 @@ class Profile:
         return any(map(_NAMES_NODE.search, self.spec.task.placement.constraints))
 
     @property
-    def uses_host_network(self) -> bool:
-        """True if the service is attached to the host network.
-
-        Two of its tasks on one node would then compete for a port, unnoticed by the scheduler.
-        """
-        return any(network.target == "host" for network in self.spec.task.networks)
-
-    @property
     def is_bound_to_node_address(self) -> bool:
         """True if clients reach a task only at the address of the node that runs it."""
         ports = self.spec.endpoint.ports if self.spec.endpoint else ()
-        return self.uses_host_network or any(port.mode == "host" for port in ports)
+        return self.safety.uses_host_network or any(port.mode == "host" for port in ports)
 
     @property
     def starts_quickly(self) -> bool:
@@ -121,24 +114,9 @@ class Profile:
         return self.storage.has_stateless_image or is_cache
 
     @property
-    def starts_first(self) -> bool:
-        """True if an update starts each new task before it stops the old one."""
-        return self.spec.update is not None and self.spec.update.order == UpdateOrder.START_FIRST
-
-    @property
-    def may_roll_back(self) -> bool:
-        """True if the stack file asks for an automatic rollback, or one can't damage any data."""
-        update = self.spec.update
-        is_requested = update is not None and update.failure_action == FailureAction.ROLLBACK
-        return is_requested or not self.storage.has_versioned_data
-
-    @property
     def stops_all_tasks_at_once(self) -> bool:
         """True if an explicit `parallelism` makes an update stop all of several tasks together."""
-        update = self.spec.update
-        if update is None or self.starts_first or self.tasks < 2:
-            return False
-        return not 0 < update.parallelism < self.tasks
+        return self.safety.stops_all_at_once(self.tasks)
 
     @property
     def restart(self) -> RestartPolicy:
@@ -178,10 +156,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         route = routes.get(service.name)
         container = spec.task.container
         image = scenario.behaviour(spec)
-        state = scenario.applications.get(spec.name, Application()).state
-        storage = infer_storage(service, scenario)
-        is_in_front = bool(service.ports) or has_proxy_labels(service) or is_proxied(route)
-        is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
+        safety = assess_safety(service, scenario, is_proxied=is_proxied(route))
         health = container.health
         entry = route and next(
             (hop for hop in route.path if hop not in get_route_proxies(route)), None
@@ -193,9 +168,8 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             tuple(node for node in eligible if node in absent),
             route,
             is_tool=has_tool_image(services.by_name[entry] if entry else service),
-            storage=storage,
-            may_hold_state=state != "none" and not is_stateless,
-            may_run_once=may_run_once(service, storage.data, scenario, services),
+            safety=safety,
+            may_run_once=may_run_once(service, safety.storage.data, scenario, services),
             quorum=quorums.get(spec.name, ()),
             has_health_check=image.healthy is not None if health is None else not health.is_off,
             is_image_inspected=audit_input.inspected_images.get(container.image, False),
@@ -203,20 +177,3 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             has_proxy_labels=has_proxy_labels(service),
         )
     return by_name
-
-
-def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:
-    """Return True if the stack shows that tasks of a service can run side by side."""
-    if storage.is_writable or storage.is_store or _is_named_after_store(service) or not is_exposed:
-        return False
-    if (get_desired_task_count(service.spec.mode) or 1) > 1:
-        return True
-    # A second task on another node would read another copy of a local volume or directory.
-    is_server = runs_known_server(service.spec.task.container, storage.data)
-    return storage.has_stateless_image and is_server and not storage.read
-
-
-def _is_named_after_store(service: KnownService) -> bool:
-    """Return True if a word of the image's name is a program with state, as in `etcd-swarm`."""
-    words = re.split("[-_]", proxies.image_name(service))
-    return any(find_known_image(word).holds not in (None, "nothing") for word in words)

@@ -1,6 +1,6 @@
-"""Summarizes for the audit where a service stores its data.
+"""Summarizes where a service stores its data.
 
-`scenario/programs/service_data.py` defines which directories hold data.
+`service_data.py` defines which directories hold data.
 """
 
 from __future__ import annotations
