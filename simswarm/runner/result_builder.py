@@ -56,7 +56,7 @@ from simswarm.runner.verdict.contradictions import (
     overrule_failures,
 )
 from simswarm.runner.verdict.facts import RunFacts
-from simswarm.runner.verdict.hints import find_hints
+from simswarm.runner.verdict.hints.collect import find_hints
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption

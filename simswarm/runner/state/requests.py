@@ -17,6 +17,7 @@ from heapq import merge
 from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
 Span: TypeAlias = tuple[Instant | None, Instant | None]
 """A half-open time interval (start, end). None means unbounded on that side."""
@@ -49,6 +50,8 @@ class Requests:
         )
         self.last_services: dict[str, str] = {}
         """By flow: the service that sent the last response, behind the proxy if there is one."""
+        self.root_causes: dict[int, RequestOutcome] = {}
+        """By the number of a failed request: the request or call at which the failure began."""
 
     def begin(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
         """Record that a request is sent. Call `add` when it completes."""

@@ -8,7 +8,7 @@
     contradictions.py  assumptions that the scenario contradicts; the run can't pass
     notes.py           what the user should know before trusting the verdict
     assumptions.py     the default values that the run relied on
-    hints.py           what to change after a failure; only a run that has ended gets these
+    hints/             what to change after a failure; only a run that has ended gets these
 
 A remark must be specific to one run, and change what the user does next. A fact that holds for
 every run belongs in `docs/model-card.md`, and what happened during a run belongs in its story.

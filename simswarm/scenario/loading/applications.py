@@ -31,7 +31,7 @@ from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
-_COMMON_NETWORK = "attach both services to a common network"
+COMMON_NETWORK_HINT = "attach both services to a common network"
 
 
 class _ApplicationProblem(NamedTuple):
@@ -108,7 +108,7 @@ def lint_unreachable_hosts(stack: LoadedStack) -> Iterator[Problem]:
     for caller in services:
         hosts = {mention.host: mention for mention in find_unreachable_hosts(caller, services)}
         for mention in hosts.values():
-            yield _report_unresolvable_host(stack, caller.name, mention, _COMMON_NETWORK)
+            yield _report_unresolvable_host(stack, caller.name, mention, COMMON_NETWORK_HINT)
 
 
 def _report_unresolvable_host(
@@ -294,7 +294,7 @@ def _find_unreachable_calls(
         specs = [spec for callee in callees for spec in callee.versions]
         if services.find_by_name_or_alias(use.name) and not callees:
             message = f"'{use.name}' shares no network with '{use.caller.name}'"
-            yield use.make_finding("W230", message, _COMMON_NETWORK)
+            yield use.make_finding("W230", message, COMMON_NETWORK_HINT)
         elif specs and not any(forecast_service(spec, scenario).is_server for spec in specs):
             image = specs[0].task.container.image
             hint = f"'{image}' has listen: never"
@@ -314,7 +314,7 @@ def _find_disconnected_proxies(
             if proxy is not None and not proxy.shares_network(target):
                 message = f"'{target.name}' shares no network with the proxy '{proxy.name}'"
                 yield _ApplicationProblem(
-                    "W230", message, ("traffic", index, "to"), _COMMON_NETWORK
+                    "W230", message, ("traffic", index, "to"), COMMON_NETWORK_HINT
                 )
 
 
@@ -336,9 +336,11 @@ def _find_unresolvable_hosts(
                 if caller not in services.find_by_name_or_alias(
                     host
                 ) and not services.resolve_from_caller(host, caller):
-                    hint = f"no call is inferred; {_COMMON_NETWORK}"
+                    hint = f"no call is inferred; {COMMON_NETWORK_HINT}"
                     if any(host in call.names for call in calls):
-                        hint = f"requests will fail; {_COMMON_NETWORK}, or set `calls` explicitly"
+                        hint = (
+                            f"requests will fail; {COMMON_NETWORK_HINT}, or set `calls` explicitly"
+                        )
                     yield _report_unresolvable_host(stack, spec.name, mention, hint)
 
 

@@ -27,6 +27,8 @@ class Origin:
     """The paths of the stack's files; empty if the stack is inline, or not the only one."""
     variable_options: tuple[str, ...] = field(default=(), compare=False)
     """The words of `--env` and `--env-file` on the command line, without secret values."""
+    is_in_browser: bool = field(default=False, compare=False)
+    """True if that command line is the browser's, which has only some of the commands."""
     input_files: tuple[Path, ...] = field(default=(), compare=False, repr=False)
     """The absolute paths of the scenario file and the files it read. Saving never overwrites them.
     """

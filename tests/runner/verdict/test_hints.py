@@ -10,6 +10,8 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as run_command
+from simswarm.cli.state import state
+from simswarm.report.wrapping import wrap_line
 
 ON_WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
 PINNED = {"placement": {"constraints": ["node.hostname == w1"]}}
@@ -19,7 +21,10 @@ CRASH = {"id": "loss", "at": "5s", "crash": "random(running(api))", "for": "40s"
 DOWNTIME = {"availability": {"service": "web", "max_downtime": "12s"}}
 FAILED_REQUESTS = {"availability": {"flow": "web", "failed_requests": 12}}
 DATA_KEPT = {"data_kept": {"service": "api"}}
-SECOND_REPLICA = "Run a second replica of api: set `replicas: 2` under `deploy`."
+SECOND_REPLICA = (
+    "Run a second replica of api, if the containers keep no state: set `replicas: 2` under "
+    "`deploy`."
+)
 
 
 def build_scenario(api, *expect, events=(CRASH,), **keys):
@@ -121,16 +126,24 @@ def test_a_failure_with_another_cause_or_remedy_gets_no_hint(api, expectation, e
 
 
 AUDIT = "For a tested fix, run: simswarm audit"
-PIN = "Pin api with a placement constraint."
-ADD_VOLUME = "Give api a named volume at /var/lib/postgresql/data."
+# A bare pin is never ordered: with `start-first`, the next deploy has two writers or stays pending.
+PIN = "A placement constraint keeps a task with its volume, but can do harm on its own."
+ADD_VOLUME = "Back up api, and restore the backup into a named volume at /var/lib/postgresql/data."
+START_FIRST = {"deploy": {"update_config": {"order": "start-first"}}}
+NO_VOLUME = (
+    "Back up api. It has no volume at /var/lib/postgresql/data, but two tasks could write to a "
+    "new one."
+)
 
 
 @pytest.mark.parametrize(
     ("api", "advice"),
     [
         (POSTGRES | VOLUME, f"{PIN} {AUDIT}"),
-        (POSTGRES, f"{ADD_VOLUME} {AUDIT}"),
-        (POSTGRES | {"volumes": ["/var/lib/postgresql/data"]}, f"{ADD_VOLUME} {AUDIT}"),
+        (POSTGRES, f"{ADD_VOLUME} {PIN} {AUDIT}"),
+        (POSTGRES | {"deploy": PINNED}, f"{ADD_VOLUME} {AUDIT}"),
+        (POSTGRES | START_FIRST, f"{NO_VOLUME} {PIN} {AUDIT}"),
+        (POSTGRES | {"volumes": ["/var/lib/postgresql/data"]}, f"{ADD_VOLUME} {PIN} {AUDIT}"),
     ],
 )
 def test_data_that_was_left_behind_needs_a_volume_or_a_constraint(api, advice):
@@ -155,7 +168,7 @@ def write_scenario_with_stack_files(api):
 
 def read_audit_command(capsys, *options):
     assert run_command(["run", "my shop/s.yaml", "--format", "json", *options]) == 1
-    (hint,) = (
+    *_, hint = (
         remark["message"]
         for remark in json.loads(capsys.readouterr().out)["remarks"]
         if remark["effect"] == "hint"
@@ -183,8 +196,7 @@ def test_the_audit_command_has_the_files_and_variables_of_the_run(
 @pytest.mark.slow
 def test_the_audit_command_adds_what_a_pin_alone_would_break(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    start_first = {"deploy": {"update_config": {"order": "start-first"}}}
-    write_scenario_with_stack_files(POSTGRES | VOLUME | start_first)
+    write_scenario_with_stack_files(POSTGRES | VOLUME | START_FIRST)
     assert run_command(["audit", *read_audit_command(capsys), "--fix", "fixes.yml", "-j", "1"]) == 1
     assert "stop-first" in Path("fixes.yml").read_text()
     assert "constraints" in Path("fixes.yml").read_text()
@@ -236,4 +248,54 @@ def test_the_hints_follow_the_verdicts_and_name_the_line_of_the_limit(
     place = f"at s.yaml:{len(text.splitlines())}"
     data, outage = capsys.readouterr().out.partition(f"{place}\n")[2].splitlines()[:2]
     assert data == f"  hint  The data of api was left behind. {PIN} {AUDIT} s.yaml"
-    assert outage.endswith(f"raise the limit {place}.")
+    assert outage.endswith(f"raise the limit {place}. {AUDIT} s.yaml")
+
+
+def test_the_browser_says_that_audit_needs_an_installation(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(state, "is_in_browser", True)
+    write_scenario_with_stack_files(POSTGRES | VOLUME)
+    assert run_command(["run", "my shop/s.yaml", "--format", "json"]) == 1
+    assert (
+        f"{PIN} `simswarm audit` finds tested fixes, but needs an inst" in capsys.readouterr().out
+    )
+
+
+def test_two_writers_after_a_healthy_node_was_marked_down_are_explained():
+    events = [{"at": "10s", "partition": [["w1"]], "for": "30s"}]
+    scenario = build_scenario(POSTGRES | VOLUME | {"deploy": PINNED}, DATA_KEPT, events=events)
+    hint = run_for_hints(scenario)["two-writers"]
+    assert hint.startswith("w1 reached no leader in time, and was marked down while api kept")
+    scenario["cluster"]["dispatcher_heartbeat"] = "20s"
+    assert run_for_hints(scenario, "pass") == {}
+
+
+def test_two_writers_during_an_update_are_not_blamed_on_the_node():
+    api = POSTGRES | VOLUME | {"deploy": PINNED | START_FIRST["deploy"]}
+    events = [{"at": "1s", "update": {"service": "api", "force": True}}]
+    assert run_for_hints(build_scenario(api, DATA_KEPT, events=events)) == {}
+
+
+@pytest.mark.parametrize(
+    ("deploy", "within", "explanation"),
+    [({}, "15s", "endanger the data of api"), (PINNED, "40s", "may lack its data on a further")],
+)
+def test_no_deadline_is_met_at_the_expense_of_data(deploy, within, explanation):
+    deadline = {"converged": {"after": "loss", "within": within}}
+    scenario = build_scenario(POSTGRES | VOLUME | {"deploy": deploy}, deadline)
+    assert explanation in run_for_hints(scenario)["slow-phase"]
+
+
+@pytest.mark.slow
+def test_the_hints_for_many_services_have_at_most_four_lines():
+    names = [f"customer-facing-service-{number}" for number in range(16)]
+    kinds = [POSTGRES, {"image": "mongo:7"}, {"image": "api:1"}, {"image": "mysql:8"}]
+    expect = [{"availability": {"service": name, "min": 1}} for name in names]
+    expect += [{"data_kept": name} for name in names]
+    scenario = build_scenario({}, *expect, events=[CRASH | {"crash": "w1"}])
+    scenario["stack"]["services"] = {
+        name: kind | {"deploy": PINNED} for name, kind in zip(names, kinds * 4, strict=True)
+    }
+    hints = [remark for remark in simswarm.run(scenario).remarks if remark.effect == "hint"]
+    assert {hint.code for hint in hints} == {"pin-data", "single-replica"}
+    assert max(len(wrap_line(f"  hint  {hint.message}", 100)) for hint in hints) == 4

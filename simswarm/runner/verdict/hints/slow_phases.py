@@ -8,7 +8,6 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from simswarm.report.phases import Phase
-from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import UpdateStateChecker
 from simswarm.runner.expectations.converged import ConvergedChecker
 from simswarm.runner.expectations.phases import Period
@@ -16,11 +15,12 @@ from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.waits import Wait
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
 from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.agent.container import get_stop_grace_period
 from simswarm.swarm.base.time import Duration, format_duration
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.base.words import join_names
 from simswarm.swarm.manager.orchestrator.tasks import restart_delay
 from simswarm.swarm.manager.orchestrator.updates import DEFAULT_CONFIG, is_paused, is_rolling_back
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
@@ -39,11 +39,12 @@ class _Remedy(NamedTuple):
     """None if the action is a whole sentence that names no service."""
 
 
-def advise_on_slow_phases(results: Sequence[ExpectationResult], run: RunFacts) -> Iterator[str]:
+def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
     """Yield the advice for each missed deadline, unless an earlier one has the same remedy."""
+    results = failure.results
     failed = {(result.name, result.at_ns): result for result in results if result.verdict == "fail"}
     given = set()
-    for checker in run.simulation.expectations.checkers:
+    for checker in failure.checkers:
         if not isinstance(checker, ConvergedChecker | UpdateStateChecker):
             continue
         result = failed.get((checker.name, checker.at))
@@ -58,12 +59,15 @@ def advise_on_slow_phases(results: Sequence[ExpectationResult], run: RunFacts) -
             excess = max(excess, total // 2)
         for key in sorted(result.phases, key=result.phases.__getitem__, reverse=True):
             phase = Phase[key.upper()]
-            advice = _advise([period for period in periods if period.phase is phase], excess, run)
-            if advice is None:
+            advice = _advise(
+                [period for period in periods if period.phase is phase], excess, failure
+            )
+            if not advice:
                 continue
             if advice not in given:
                 given.add(advice)
-                yield f"'{result.name}' spent {result.phases[key]:.1f} s on {phase.label}. {advice}"
+                yield f"'{result.name}' spent {result.phases[key]:.1f} s on {phase.label}."
+                yield from advice
             break
 
 
@@ -71,13 +75,13 @@ def _select_last_phase(periods: Sequence[Period]) -> list[Period]:
     return list(takewhile(lambda period: period.phase is periods[-1].phase, reversed(periods)))
 
 
-def _advise(periods: Sequence[Period], excess: Duration, run: RunFacts) -> str | None:
-    """Return the remedies for the periods of one phase, or None if they can't save `excess`."""
+def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tuple[str, ...]:
+    """Return the remedies for the periods of one phase, or none if they can't save `excess`."""
     savings = Counter[_Remedy]()
     services: defaultdict[_Remedy, set[str]] = defaultdict(set)
     avoidable = 0
     for period in periods:
-        remedies = [_find_remedy(wait, run) for wait in period.waits]
+        remedies = [_find_remedy(wait, failure) for wait in period.waits]
         if not remedies or None in remedies:
             continue
         avoidable += period.duration
@@ -86,18 +90,19 @@ def _advise(periods: Sequence[Period], excess: Duration, run: RunFacts) -> str |
             assert wait.service is not None
             services[remedy].add(wait.service.spec.name)
     if not savings or avoidable < excess:
-        return None
+        return ()
     # Services that wait side by side must all become faster.
-    return " ".join(
+    return tuple(
         remedy.action
         if remedy.ending is None
-        else f"{remedy.action} {join_names(sorted(services[remedy]))}{remedy.ending}"
+        else f"{remedy.action} {list_briefly(sorted(services[remedy]))}{remedy.ending}"
         for remedy, saving in savings.most_common()
         if saving >= 0.9 * max(savings.values())
     )
 
 
-def _find_remedy(wait: Wait, run: RunFacts) -> _Remedy | None:
+def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
+    run = failure.run
     service = wait.service
     task = wait.task
     latest = None if service is None else run.simulation.view.committed.services.get(service.id)
@@ -110,8 +115,15 @@ def _find_remedy(wait: Wait, run: RunFacts) -> _Remedy | None:
         case Phase.DETECTION if cluster := run.simulation.view.committed.cluster:
             now = format_duration(cluster.spec.dispatcher_heartbeat)
             setting = f"`cluster.dispatcher_heartbeat` (now {now})"
+            if failure.services_with_data:
+                names = list_briefly(failure.services_with_data)
+                risk = f"even short outages then endanger the data of {names}"
+                return _Remedy(f"A shorter {setting} would be faster, but {risk}.")
             return _Remedy(f"Lower {setting}; in return, short outages move tasks.")
         case Phase.PLACEMENT if task.status.error:
+            if latest.name in failure.services_with_data:
+                reason = f", which may lack its data on a further node: {task.status.error}."
+                return _Remedy("No node could run", reason)
             action = "Add a suitable node, or relax the placement or the reservations of"
             return _Remedy(action, f": {task.status.error}.")
         case _ if any(len(exits) > 1 for exits in latest.exits.values()):

@@ -1,0 +1,13 @@
+"""Finds the hints of a run that didn't pass: what to change after the most common causes.
+
+`collect.py` lists the subjects, each of which has its own file. They share `failure.py` and
+`wording.py`.
+
+Invariants:
+    I1. A hint orders a change only if `scenario/safe_changes.py` allows it. Otherwise it explains,
+        and names `audit`, which tests its fixes.
+    I2. No hint orders a pin, and a new volume comes with its backup.
+    I3. A hint orders only settings that are missing, so it doesn't repeat once it is followed.
+
+`tests/advice/` checks them by obeying the hints for generated stacks.
+"""

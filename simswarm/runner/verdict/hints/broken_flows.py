@@ -1,0 +1,60 @@
+"""Explains a flow of which no request has ever succeeded."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import chain
+from statistics import mode
+
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.wording import list_briefly
+from simswarm.scenario.loading.applications import COMMON_NETWORK_HINT
+from simswarm.scenario.loading.networks import explain_unreachable_service
+from simswarm.scenario.loading.traefik import list_traefik_mistakes
+from simswarm.scenario.model import Flow
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.swarm.base.trace import TraceRecord
+
+
+def advise_on_broken_flows(failure: Failure) -> Iterator[str]:
+    """Yield the reason for each such flow that has made an expectation fail."""
+    requests: defaultdict[str, list[TraceRecord]] = defaultdict(list)
+    for request in chain.from_iterable(failure.requests.values()):
+        if not failure.has_worked(request.get("flow")):
+            requests[request.get("flow")].append(request)
+    flows: defaultdict[str, list[str]] = defaultdict(list)
+    for name, records in requests.items():
+        # While a fault lasts, requests fail for other reasons.
+        caller, callee, cause = mode(
+            (record.get("caller"), record.get("callee"), record.get("cause") or record.get("error"))
+            for record in records
+        )
+        flow = failure.run.simulation.view.flows[name]
+        flows[next(_list_warnings(flow, caller, callee, failure), cause)].append(repr(name))
+    for reason, names in flows.items():
+        yield f"No request of {list_briefly(names)} ever succeeded: {reason}."
+
+
+def _list_warnings(
+    flow: Flow, caller: str | None, callee: str | None, failure: Failure
+) -> Iterator[str]:
+    """Yield the warnings of `check` about a call, or about the client's request if None calls."""
+    scenario = failure.run.scenario
+    services = failure.run.simulation.inferred.services
+    source = services.by_name.get(caller or flow.source)
+    for target in services.find_preferring_exact_name(callee or flow.service or ""):
+        mistakes = list_traefik_mistakes(services, scenario) if flow.through else ()
+        # The certain mistakes come first.
+        for mistake in sorted(mistakes, key=lambda mistake: mistake.failing_proxy is None):
+            if flow.through == (caller or callee) and mistake.service in (source, target):
+                yield f"{mistake.message}; {mistake.hint}"
+        if caller is None:
+            forecast = forecast_service(target.spec, scenario)
+            client = None if source is None else source.spec
+            if found := explain_unreachable_service(
+                flow, target.spec, forecast, client, may_change=False
+            ):
+                yield f"'{target.name}' {'; '.join(found)}"
+        elif source is not None and not source.shares_network(target):
+            yield f"'{target.name}' shares no network with '{caller}'; {COMMON_NETWORK_HINT}"

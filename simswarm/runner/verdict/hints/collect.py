@@ -1,0 +1,53 @@
+"""Collects the hints of a run from one list of subjects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.runner.verdict.hints.broken_flows import advise_on_broken_flows
+from simswarm.runner.verdict.hints.externals import advise_on_external_resources
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.left_data import advise_on_left_data
+from simswarm.runner.verdict.hints.lossy_updates import advise_on_lossy_updates
+from simswarm.runner.verdict.hints.paused_updates import advise_on_paused_updates
+from simswarm.runner.verdict.hints.single_replicas import advise_on_single_replicas
+from simswarm.runner.verdict.hints.slow_phases import advise_on_slow_phases
+from simswarm.runner.verdict.hints.two_writers import advise_on_two_writers
+from simswarm.runner.verdict.hints.wording import fits_in_hint, refer_to_audit
+from simswarm.runner.verdict.remark import Remark
+
+SUBJECTS = (
+    ("missing-external", advise_on_external_resources),
+    ("never-served", advise_on_broken_flows),
+    ("pin-data", advise_on_left_data),
+    ("two-writers", advise_on_two_writers),
+    ("single-replica", advise_on_single_replicas),
+    ("paused-update", advise_on_paused_updates),
+    ("lossy-update", advise_on_lossy_updates),
+    ("slow-phase", advise_on_slow_phases),
+)
+"""The code of each hint, and the function that yields its statements, in the order of a report."""
+
+
+def find_hints(run: RunFacts, results: Sequence[ExpectationResult]) -> Iterator[Remark]:
+    """Yield the hints for a run that has ended without a pass."""
+    failure = Failure(run, results)
+    referral = refer_to_audit(run.scenario)
+    for code, advise in SUBJECTS:
+        # A command is easiest to copy from the end of a hint.
+        statements = sorted(advise(failure), key=lambda statement: statement == referral)
+        for message in _join_statements(statements):
+            yield Remark(code, "hint", message)
+
+
+def _join_statements(statements: Iterable[str]) -> list[str]:
+    """Join the distinct statements into messages, and begin a new one whenever a hint is full."""
+    messages: list[str] = []
+    for statement in dict.fromkeys(statements):
+        if messages and fits_in_hint(joined := f"{messages[-1]} {statement}"):
+            messages[-1] = joined
+        else:
+            messages.append(statement)
+    return messages

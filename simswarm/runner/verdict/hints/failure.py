@@ -1,0 +1,107 @@
+"""Defines the input of the functions that find hints."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from simswarm.report.facts.history import RunHistory
+from simswarm.runner.expectations.availability import AvailabilityChecker
+from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult
+from simswarm.runner.state.committed import CommittedState, NodeFacts, ServiceFacts
+from simswarm.runner.verdict.facts import RunFacts
+from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
+from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.safe_changes import Risk, Safety, assess_safety
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.objects import NodeDescription
+
+
+@dataclass(frozen=True)
+class Failure:
+    """A run that has ended without a pass."""
+
+    run: RunFacts
+    results: Sequence[ExpectationResult]
+
+    @property
+    def committed(self) -> CommittedState:
+        """The swarm's state at the end."""
+        return self.run.simulation.view.committed
+
+    @cached_property
+    def history(self) -> RunHistory:
+        """The history of the whole run."""
+        return RunHistory(self.run.world.trace)
+
+    @cached_property
+    def requests(self) -> dict[ExpectationChecker, list[TraceRecord]]:
+        """The `request.failed` records that count for each failed expectation."""
+        return {
+            checker: checker.select_failed_requests(self.run.world.trace)
+            if isinstance(checker, AvailabilityChecker)
+            else []
+            for checker in self.run.simulation.expectations.checkers
+            if checker.verdict == "fail"
+        }
+
+    @cached_property
+    def checkers(self) -> list[ExpectationChecker]:
+        """The failed expectations, except those that would fail even without any event."""
+        return [
+            checker
+            for checker, requests in self.requests.items()
+            if all(self.has_worked(request.get("flow")) for request in requests)
+        ]
+
+    @cached_property
+    def services_with_data(self) -> list[str]:
+        """The names of the services that keep data."""
+        services = self.committed.services.values()
+        return [service.name for service in services if self.assess(service).state is Risk.DATA]
+
+    def has_worked(self, flow: str) -> bool:
+        """Return True if any request of a flow has succeeded."""
+        return flow in self.run.simulation.view.requests.last_services
+
+    def assess(self, service: ServiceFacts) -> Safety:
+        """Assess the spec that the user has written last, even if Swarm has rolled it back."""
+        inferred = self.run.simulation.inferred
+        known = inferred.services.by_name.get(service.name)
+        spec = service.service.spec if known is None else known.versions[-1]
+        latest = KnownService(service.name, created=0, versions=[spec])
+        is_proxied = any(flow.through and flow.service == service.name for flow in inferred.flows)
+        return assess_safety(latest, self.run.scenario, is_proxied=is_proxied)
+
+    def list_nodes(self, service: ServiceFacts) -> list[NodeFacts]:
+        """Return the nodes that can run a service at the end."""
+        nodes = self.committed.nodes.values()
+        return [node for node in nodes if node.is_eligible(service) and node.is_suitable(service)]
+
+    def has_room(self, service: ServiceFacts, tasks: int, nodes: Sequence[NodeFacts]) -> bool:
+        """Return True if some nodes have room for a number of a service's tasks in total."""
+        if self.run.scenario.origin.assumes:
+            return False
+        spec = service.service.spec
+        others = (other for other in self.committed.services.values() if other is not service)
+        is_port_shared = any(host_ports(spec) & host_ports(other.service.spec) for other in others)
+        # The scheduler may use any of the nodes, and has no choice for a global service.
+        has_resources = all(self._has_resources(node, tasks - 1) for node in nodes)
+        slots = len(nodes) * (get_max_tasks_per_node(spec) or tasks)
+        return has_resources and not is_port_shared and slots >= tasks
+
+    def _has_resources(self, node: NodeFacts, further: int) -> bool:
+        """Return True if a node fits further tasks of all services, which may need them at once."""
+        reservations = [
+            service.service.spec.task.reservations
+            for service in self.committed.services.values()
+            if node.is_suitable(service)
+            for _ in range(max(service.per_node.get(node.node.id, 0), 1) + further)
+        ]
+        size = (node.node.description or NodeDescription()).resources
+        return (
+            sum(reserved.nano_cpus for reserved in reservations) <= size.nano_cpus
+            and sum(reserved.memory_bytes for reserved in reservations) <= size.memory_bytes
+            and not any(reserved.generic for reserved in reservations)
+        )

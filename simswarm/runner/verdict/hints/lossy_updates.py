@@ -1,0 +1,197 @@
+"""Advises on an update that lost requests, with the steps of `docs/how-to/deploy.md`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from simswarm.runner.expectations.availability import AvailabilityChecker
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.waiting import get_duration_upper_bound
+from simswarm.runner.verdict.assumptions import find_image_entries
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.single_replicas import order_second_replica
+from simswarm.runner.verdict.hints.wording import find_obstacle, format_condition, refer_to_audit
+from simswarm.scenario.loading.write import format_flow_style
+from simswarm.scenario.programs.traefik.backends import Discovered, find_only_port
+from simswarm.scenario.programs.traefik.settings import Provider
+from simswarm.scenario.safe_changes import Risk, choose_start_period
+from simswarm.swarm.base.time import SECOND, Instant, format_duration
+from simswarm.swarm.model.defaults import STOP_GRACE
+from simswarm.worlds.sim.traffic.requests import REFUSED, RESET, RequestOutcome
+
+AFTERMATH = 15 * SECOND
+"""The time after an update in which old tasks still stop, and Traefik still uses them."""
+MAX_IMAGES = 3
+"""The number of entries for `images` that fit in a hint."""
+
+
+def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
+    """Yield the remedies for each service at which requests failed during its update."""
+    changes = [record for record in failure.run.world.trace if record.kind == "service.update"]
+    if not changes:
+        return
+    losses: defaultdict[str, list[RequestOutcome]] = defaultdict(list)
+    for t, cause in _list_losses(failure):
+        own = [one for one in changes if one.get("service") == cause.callee and one.t_ns <= t]
+        if not own:
+            continue
+        has_ended = own[-1].get("to") in (None, "completed", "rollback_completed")
+        if has_ended and t - cause.latency > own[-1].t_ns + AFTERMATH:
+            continue
+        is_node_down = cause.culprit in ("entry_down", "target_down")
+        if not is_node_down and not failure.history.find_lost_replica(cause.callee, t):
+            losses[cause.callee].append(cause)
+    for name, causes in losses.items():
+        if service := failure.committed.services_by_name.get(name):
+            yield from _LossyUpdate(service, causes, failure).advise()
+
+
+def _list_losses(failure: Failure) -> Iterator[tuple[Instant, RequestOutcome]]:
+    """Yield the time and the root cause of each failed request."""
+    causes = failure.run.simulation.view.requests.root_causes
+    for checker in failure.checkers:
+        for request in failure.requests[checker]:
+            yield request.t_ns, causes[request.get("request")]
+        if isinstance(checker, AvailabilityChecker):
+            # Without traffic, downtime stands for the requests that it would have lost.
+            for service, since in checker.long_outages:
+                yield since, RequestOutcome(callee=service, is_callee_down=True)
+
+
+class _LossyUpdate:
+    """Finds the remedies for the requests that the updates of one service have lost."""
+
+    def __init__(
+        self, service: ServiceFacts, causes: Sequence[RequestOutcome], failure: Failure
+    ) -> None:
+        self._service = service
+        self._name = service.name
+        self._failure = failure
+        self._scenario = failure.run.scenario
+        self._flows = failure.run.simulation.inferred.flows
+        self._safety = failure.assess(service)
+        self._spec = self._safety.spec
+        self._unaccepted = [cause for cause in causes if not cause.task]
+        self._dropped = [cause for cause in causes if cause.task and cause.error == RESET]
+        self._was_down = any(cause.is_callee_down for cause in self._unaccepted)
+
+    def advise(self) -> Iterator[str]:
+        """Yield the remedies, or the reason why requests would fail even with them."""
+        name = self._name
+        safety = self._safety
+        if safety.starts_first and safety.storage.is_exclusive:
+            # Each remedy would prolong the time with two writers.
+            yield from self._refer(f"As {name} keeps data, its old task must stop first.")
+            return
+        is_on_host_port = any(
+            flow.via == "host" and (flow.through or flow.service) == name for flow in self._flows
+        )
+        if is_on_host_port and any(not cause.caller for cause in self._unaccepted):
+            reason = "closes during its update; a port in ingress mode stays open"
+            yield from self._refer(f"The host port of {name} {reason}.")
+            return
+        if self._was_down and not safety.starts_first and self._service.desired == 1:
+            stopped = f"The update of {name} stopped its only task first."
+            match self._choose_spare_task():
+                case Risk() as risk:
+                    reason = f"As {name} {risk.value}, the new one can't safely start earlier."
+                    yield from self._refer(f"{stopped} {reason}")
+                    return
+                case order:
+                    yield f"{stopped} {order}"
+        elif self._was_down and safety.stops_all_at_once(self._service.desired):
+            keys = "`update_config: {parallelism: 1}`"
+            yield f"The update stopped all tasks at once. Set {keys} under `deploy` of {name}."
+        yield from self._advise_on_health()
+        yield from self._advise_on_proxy()
+        yield from self._advise_on_shutdown()
+
+    def _refer(self, explanation: str) -> Iterator[str]:
+        yield explanation
+        yield refer_to_audit(self._scenario)
+
+    def _choose_spare_task(self) -> str | Risk:
+        """Order a task that serves while the only one is replaced, or return the obstacle."""
+        service = self._service
+        has_room = self._failure.has_room(service, 2, self._failure.list_nodes(service))
+        risks = self._safety.list_start_first_risks(has_room=has_room)
+        if (obstacle := find_obstacle(risks)) is None:
+            keys = "`update_config: {order: start-first}`"
+            return f"Set {keys} under `deploy` of {self._name}{format_condition(risks)}."
+        # The second replica must also find room while a node is down.
+        has_room = self._failure.has_room(service, 2, self._failure.list_nodes(service)[1:])
+        risks = self._safety.list_replica_risks(has_room=has_room)
+        if service.is_per_node or find_obstacle(risks):
+            return obstacle
+        return order_second_replica(self._name, risks)
+
+    def _advise_on_health(self) -> Iterator[str]:
+        spec = self._spec
+        image = self._scenario.behaviour(spec)
+        health = spec.task.container.health
+        is_checked = image.healthy is not None if health is None else not health.is_off
+        was_refused = self._was_down or any(cause.error == REFUSED for cause in self._unaccepted)
+        if is_checked and any(cause.culprit == "starting" for cause in self._unaccepted):
+            yield f"The health check of {self._name} passes before its server listens."
+        if is_checked or not was_refused:
+            return
+        if self._safety.state is Risk.DATA:
+            # A new health check restarts the tasks, and hides them from peers until it passes.
+            reason = "count as ready before they listen, because they have no health check"
+            yield from self._refer(f"New tasks of {self._name} {reason}.")
+            return
+        targets = (port.target for port in (spec.endpoint.ports if spec.endpoint else ()))
+        port = find_only_port(spec) or next(targets, 80)
+        period = format_duration(choose_start_period(get_duration_upper_bound(image.listen)))
+        keys = f'{{test: "curl -f http://localhost:{port}/", interval: 5s, start_period: {period}}}'
+        yield (
+            f"New tasks count as ready before they listen. Give {self._name} a health check that "
+            f"suits its image, such as `healthcheck: {keys}`."
+        )
+
+    def _advise_on_proxy(self) -> Iterator[str]:
+        name = self._name
+        for proxy in dict.fromkeys(cause.caller for cause in self._unaccepted):
+            if (provider := self._find_polling_provider(proxy)) is None:
+                continue
+            stale = "Traefik uses stopped tasks until its next poll."
+            match self._safety.choose_virtual_ip_label(provider):
+                case Risk() as risk:
+                    reason = f"It can't use a virtual IP instead, as {name} {risk.value}."
+                    yield from self._refer(f"{stale} {reason}")
+                case label:
+                    yield f"{stale} Add `{label}=true` to `deploy.labels` of {name}."
+
+    def _find_polling_provider(self, proxy: str) -> Provider | None:
+        """Return the settings of a Traefik that polls for the tasks; None for any other caller."""
+        if (poller := self._failure.run.simulation.inferred.find_poller(proxy)) is None:
+            return None
+        polling = poller.configure(poller.service.spec)
+        backend = polling.classify(self._spec)
+        is_polled = isinstance(backend, Discovered) and not backend.uses_virtual_ip
+        return polling.provider if is_polled else None
+
+    def _advise_on_shutdown(self) -> Iterator[str]:
+        scenario = self._scenario
+        # A program that exits by itself drops its requests, however it handles SIGTERM.
+        images = [cause.image for cause in self._dropped if not scenario.image(cause.image).exit]
+        if not images:
+            return
+        # Later releases stop the newer images.
+        known = self._failure.run.simulation.inferred.services.by_name.get(self._name)
+        images += [spec.task.container.image for spec in (known.versions if known else ())]
+        entries = dict.fromkeys(find_image_entries(dict.fromkeys(images), scenario))
+        abrupt = [entry for entry in entries if scenario.image(entry).sigterm != "finish"]
+        if abrupt:
+            keys = format_flow_style(
+                {entry: {"sigterm": "finish"} for entry in abrupt[:MAX_IMAGES]}
+            )
+            change = f"Make the server of {self._name} finish them on SIGTERM."
+            yield f"Old tasks dropped open requests. {change}"
+            yield f"Then say so in the scenario: `images: {keys}`."
+        grace = self._spec.task.container.stop_grace
+        longest = max(flow.timeout for flow in self._flows)
+        if (STOP_GRACE if grace is None else grace) < longest:
+            keys = f"`stop_grace_period: {format_duration(longest)}`"
+            yield f"Give {self._name} time to finish its longest request with {keys}."

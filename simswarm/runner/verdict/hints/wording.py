@@ -1,0 +1,56 @@
+"""Words the parts that several hints share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from simswarm.quoting import format_command
+from simswarm.report.wrapping import wrap_line
+from simswarm.scenario.loading.load import LOCKED
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.safe_changes import Risk
+from simswarm.scenario.text.files import TEXT_NAME
+from simswarm.swarm.base.words import join_names
+
+MAX_LINES = 4
+MAX_COLUMNS = 100
+_MAX_LIST_LENGTH = 70
+"""The characters of a list of names. A sentence with three lists still fits in a hint."""
+
+
+def fits_in_hint(message: str) -> bool:
+    """Return True if a report can print a message as one hint."""
+    return len(wrap_line(f"  hint  {message}", MAX_COLUMNS)) <= MAX_LINES
+
+
+def list_briefly(names: Iterable[str]) -> str:
+    """Join the names that fit on most of a line, and count the others."""
+    shown = list(names)
+    total = len(shown)
+    while len(shown) > 1 and len(join_names(shown)) > _MAX_LIST_LENGTH:
+        shown.pop()
+    return join_names(shown if len(shown) == total else [*shown, f"{total - len(shown)} more"])
+
+
+def find_obstacle(risks: Sequence[Risk]) -> Risk | None:
+    """Return the first risk that `format_condition` can't leave to the user, if there is one."""
+    return next((risk for risk in risks if risk is not Risk.UNKNOWN_STATE), None)
+
+
+def format_condition(risks: Sequence[Risk]) -> str:
+    """Return the end of an order that is safe only without state; empty for any other order."""
+    return ", if the containers keep no state" if Risk.UNKNOWN_STATE in risks else ""
+
+
+def refer_to_audit(scenario: Scenario) -> str:
+    """Return a sentence with the command that audits a scenario's stack on its cluster."""
+    origin = scenario.origin
+    if origin.is_in_browser:
+        return "`simswarm audit` finds tested fixes, but needs an installation."
+    has_file = scenario.file not in ("", TEXT_NAME, LOCKED)
+    if origin.stack_files:
+        arguments = [",".join(origin.stack_files), *(["--on", scenario.file] if has_file else [])]
+    else:
+        arguments = [scenario.file if has_file and scenario.stack else "STACK"]
+    command = format_command("simswarm", "audit", *arguments, *origin.variable_options)
+    return f"For a tested fix, run: {command}"

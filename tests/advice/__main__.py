@@ -1,0 +1,43 @@
+"""Obey the hints for numbered scenarios that fail, and count those that then pass.
+
+    python -m tests.advice stateless|any [--failures 100] [--first 0]
+
+A violation is printed with its scenario, which `simswarm run` accepts as it is.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+from itertools import islice
+
+from tests.advice.obeying import obey_numbered_failures
+from tests.advice.scenarios import generate_any_scenario, generate_stateless_release
+
+GENERATORS = {"stateless": generate_stateless_release, "any": generate_any_scenario}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("kind", choices=GENERATORS)
+    parser.add_argument("--failures", type=int, default=100, help="number of failing scenarios")
+    parser.add_argument("--first", type=int, default=0, help="number of the first scenario")
+    options = parser.parse_args()
+    failures = obey_numbered_failures(GENERATORS[options.kind], options.first)
+    repaired = violations = 0
+    for number, scenario, outcome in islice(failures, options.failures):
+        verdict = "passes" if outcome.has_passed else "doesn't pass"
+        print(f"{number} {verdict} after {len(outcome.hints)} hints", flush=True)
+        repaired += outcome.is_repaired
+        violations += len(outcome.violations)
+        for violation in outcome.violations:
+            print(f"  {violation}\n  {json.dumps(scenario)}")
+    print(f"{repaired} of {options.failures} pass after at most 3 hints; {violations} violations")
+    return 1 if violations else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

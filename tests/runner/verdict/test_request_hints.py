@@ -1,0 +1,156 @@
+"""Failed requests get the hint for their cause: an update, or a flow that never worked."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run as run_command
+from simswarm.scenario.loading.load import check
+from tests.advice.obeying import list_hints
+
+pytestmark = pytest.mark.slow
+
+RELEASE = {"at": "5s", "update": {"service": "web", "image": "web:2"}}
+CHECKED = {"healthcheck": {"test": "curl -f localhost", "interval": "1s", "start_period": "9s"}}
+START_FIRST = {"update_config": {"order": "start-first"}}
+PORT_LABEL = "traefik.http.services.web.loadbalancer.server.port=80"
+STICKY_LABEL = "traefik.http.services.web.loadbalancer.sticky.cookie=true"
+HOST_PORT = {"published": 81, "target": 81, "mode": "host"}
+BROKEN = {"web:2": {"exit": {"after": "1s", "code": 1}}}
+
+
+def build_scenario(web, **keys):
+    web = {"image": "web:1", "ports": ["80:80"]} | web
+    return {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 1, "node": {"memory": "4g"}},
+        "stack": {"services": {"web": web}, "volumes": {"data": {}}, "networks": {"back": {}}},
+        "traffic": [{"name": "users", "to": "web", "rate": "2/s"}],
+        "events": [RELEASE],
+        "expect": [{"availability": {"flow": "users", "failed_requests": 0}}],
+        **keys,
+    }
+
+
+def build_proxied_scenario(deploy, version="3.6", **web):
+    deploy = START_FIRST | {"labels": [PORT_LABEL]} | deploy
+    scenario = build_scenario(CHECKED | {"ports": [], "deploy": deploy} | web)
+    scenario["stack"]["services"]["proxy"] = {
+        "image": f"traefik:v{version}",
+        "command": ["--providers.swarm"],
+        "ports": ["80:80"],
+        "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
+        "deploy": {"placement": {"constraints": ["node.role == manager"]}},
+    }
+    scenario["traffic"][0]["through"] = "proxy"
+    scenario["events"] = [RELEASE | {"at": "15s"}]  # just after a poll
+    return scenario
+
+
+def read_hints(scenario):
+    run = simswarm.run(scenario)
+    assert run.verdict == "fail"
+    return " ".join(list_hints(run))
+
+
+def test_only_the_missing_setting_is_ordered():
+    hint = read_hints(build_scenario({"deploy": START_FIRST | {"replicas": 2}}))
+    assert "`healthcheck: {" in hint
+    assert "start-first" not in hint
+
+
+@pytest.mark.parametrize(
+    ("web", "ending"), [({}, ", if the containers keep no state."), ({"state": "none"}, ".")]
+)
+def test_start_first_has_a_condition_unless_the_service_is_known_to_be_stateless(web, ending):
+    hint = read_hints(build_scenario(CHECKED, applications={"web": web}))
+    assert hint.endswith(f"`update_config: {{order: start-first}}` under `deploy` of web{ending}")
+
+
+def test_downtime_gets_the_same_remedy_without_traffic():
+    expect = [{"availability": {"service": "web", "max_downtime": "1s"}}]
+    assert "order: start-first" in read_hints(build_scenario(CHECKED, traffic=[], expect=expect))
+
+
+@pytest.mark.parametrize(
+    ("web", "reason"),
+    [
+        ({"volumes": ["data:/data"]}, "keeps data"),
+        ({"ports": ["80:80", HOST_PORT]}, "host mode"),
+        ({"deploy": {"placement": {"max_replicas_per_node": 1}}}, "max_replicas_per_node"),
+        ({"deploy": {"resources": {"reservations": {"memory": "3g"}}}}, "no room"),
+    ],
+)
+def test_an_unsafe_overlap_is_explained_instead_of_ordered(web, reason):
+    hint = read_hints(build_scenario(web))
+    assert reason in hint
+    assert "simswarm audit" in hint
+    assert "start-first" not in hint
+    assert "replicas: 2" not in hint
+
+
+@pytest.mark.parametrize(
+    ("deploy", "advice"),
+    [
+        ({}, "Add `traefik.swarm.lbswarm=true` to"),
+        ({"labels": [PORT_LABEL, "traefik.docker.network=x"]}, "`traefik.docker.lbswarm=true`"),
+        ({"labels": [PORT_LABEL, STICKY_LABEL]}, "web has sticky sessions. For a tested fix"),
+        ({"endpoint_mode": "dnsrr"}, "`dnsrr`. For a tested fix"),
+    ],
+)
+def test_traefik_is_told_to_use_the_virtual_ip_only_where_that_works(deploy, advice):
+    hint = read_hints(build_proxied_scenario(deploy))
+    assert advice in hint
+    assert ("lbswarm" in hint) == ("lbswarm" in advice)
+
+
+@pytest.mark.parametrize(("volumes", "is_ordered"), [([], True), (["data:/data"], False)])
+def test_a_paused_update_is_told_to_roll_back_unless_it_has_data(volumes, is_ordered):
+    expect = [{"converged": {"after": "5s", "within": "30s"}}]
+    scenario = build_scenario({"volumes": volumes}, images=BROKEN, traffic=[], expect=expect)
+    hint = read_hints(scenario)
+    assert hint.startswith("The update of web paused")
+    assert ("`update_config: {failure_action: rollback}`" in hint) == is_ordered
+    assert ("simswarm audit" in hint) != is_ordered
+
+
+def test_a_failure_long_after_an_update_is_not_blamed_on_it():
+    events = [RELEASE, {"at": "50s", "container": {"target": "web.1", "exit": 1}}]
+    expect = [{"availability": {"flow": "users", "failed_requests": 0, "during": "45s..60s"}}]
+    assert read_hints(build_scenario({}, events=events, expect=expect)) == ""
+
+
+def build_scenario_without_common_network():
+    scenario = build_scenario({}, applications={"web": {"calls": ["api"]}})
+    scenario["stack"]["services"]["api"] = {"image": "api:1", "networks": ["back"]}
+    return scenario
+
+
+@pytest.mark.parametrize(
+    ("scenario", "code"),
+    [
+        (build_proxied_scenario({}, version="3.3"), "W242"),
+        (build_proxied_scenario({"labels": ["traefik.enable=true"]}), "W243"),
+        (build_proxied_scenario({}, networks=["back"]), "W241"),
+        (build_scenario({"ports": [HOST_PORT]}), "W216"),
+        (build_scenario_without_common_network(), "W230"),
+    ],
+)
+def test_a_flow_that_never_worked_gets_only_the_warning_of_check(
+    scenario, code, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    traffic = [scenario["traffic"][0] | {"via": "ingress"}]
+    events = [{"at": "5s", "crash": "running(web)", "for": "20s"}]
+    file = tmp_path / "s.yaml"
+    file.write_text(json.dumps(scenario | {"traffic": traffic, "events": events}))
+    (warning,) = (f"{one.message}; {one.hint}" for one in check(file) if one.code == code)
+    assert run_command(["run", "s.yaml"]) == 1
+    lines = capsys.readouterr().out.splitlines()
+    hints = [line for line in lines if line.startswith("  hint")]
+    assert hints == [f"  hint  No request of 'users' ever succeeded: {warning}."]
+    assert f"  note  {warning}" not in lines
