@@ -5,10 +5,12 @@ Invariant: the seeds that are tried depend only on the scenario, never on the cl
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from operator import attrgetter
+from typing import TYPE_CHECKING
 
 from simswarm.cli.running import RunStoppedEarly, run_with_progress
-from simswarm.cli.show import SeedVerdicts, print_header
+from simswarm.cli.seed_trial import SeedResult, SeedTrial
+from simswarm.cli.show import print_header
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
@@ -18,15 +20,6 @@ SEEDS = range(1, 6)
 """The seeds that a pass needs. The first is the default of a scenario's `seed`."""
 STEP_LIMIT = 20_000
 """No further seed begins once the runs together have this many steps, which take a few seconds."""
-
-
-class SeedTrial(NamedTuple):
-    """The outcome of running a scenario with several seeds."""
-
-    reported: Run
-    """The first run that has failed, or else that of the first seed."""
-    verdicts: SeedVerdicts
-    was_interrupted: bool
 
 
 def may_try_several_seeds(scenario: Scenario) -> bool:
@@ -62,7 +55,29 @@ def try_seeds(scenario: Scenario) -> SeedTrial:
         raise
     reported = runs[-1] if runs[-1].verdict == "fail" else runs[0]
     print_header(scenario, reported.seed)
-    return SeedTrial(reported, {run.seed: run.verdict for run in runs}, was_interrupted)
+    verdicts = {run.seed: run.verdict for run in runs}
+    if reported.verdict != "pass":
+        return SeedTrial(reported, verdicts, was_interrupted, worst={}, has_spared_leader=False)
+    worst = _find_worst_results([run for run in runs if run.verdict == "pass"])
+    return SeedTrial(reported, verdicts, was_interrupted, worst, _has_spared_leader(runs))
+
+
+def _find_worst_results(runs: list[Run]) -> dict[int, SeedResult]:
+    """Return the result with the smallest margin for each expectation, by its index."""
+    worst = {}
+    for index in range(len(runs[0].expectations)):
+        results = [SeedResult(run.seed, run.expectations[index]) for run in runs]
+        with_margin = [result for result in results if result.outcome.margin is not None]
+        if with_margin and len(runs) > 1:
+            worst[index] = min(with_margin, key=attrgetter("outcome.margin"))
+    return worst
+
+
+def _has_spared_leader(runs: list[Run]) -> bool:
+    from simswarm.report.facts.quorum import find_lost_roles
+
+    lost = {role for run in runs for role in find_lost_roles(run._records)}
+    return bool(lost) and "leader" not in lost
 
 
 def _is_settled(runs: list[Run]) -> bool:

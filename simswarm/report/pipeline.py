@@ -13,9 +13,9 @@ from xml.etree import ElementTree
 from simswarm.files.problems import Place, Problem
 from simswarm.swarm.base.printable import printable
 
-Status = Literal["passed", "failed", "warning", "undecided", "skipped"]
+Status = Literal["passed", "failed", "warning", "notice", "undecided", "skipped"]
 _ELEMENTS = {"failed": "failure", "undecided": "error", "skipped": "skipped"}
-_LEVELS = {"failed": "error", "undecided": "error", "warning": "warning"}
+_LEVELS = {"failed": "error", "undecided": "error", "warning": "warning", "notice": "notice"}
 
 
 class CiOutcome(NamedTuple):
@@ -36,7 +36,7 @@ def problem_to_outcome(problem: Problem) -> CiOutcome:
 
 
 def format_junit_xml(suite: str, outcomes: Sequence[CiOutcome]) -> str:
-    """Return the outcomes as JUnit XML. A warning becomes a passing test with output."""
+    """Return the outcomes as JUnit XML. A warning or notice becomes a passing test with output."""
     statuses = [outcome.status for outcome in outcomes]
     counts: dict[str, Status] = {"failures": "failed", "errors": "undecided", "skipped": "skipped"}
     totals = {key: str(statuses.count(status)) for key, status in counts.items()}
@@ -61,7 +61,7 @@ def format_junit_xml(suite: str, outcomes: Sequence[CiOutcome]) -> str:
 
 
 def format_github_annotations(outcomes: Sequence[CiOutcome]) -> Iterator[str]:
-    """Yield a GitHub Actions annotation for each failure, undecided result and warning."""
+    """Yield a GitHub Actions annotation for each failure, undecided result, warning and notice."""
     for outcome in outcomes:
         if outcome.status in _LEVELS:
             properties: dict[str, object] = {}

@@ -1,15 +1,17 @@
-"""Detects a leader that can't commit, although it hasn't stepped down.
+"""Detects a leader that can't commit, although it hasn't stepped down, and the loss of managers.
 
 Only the trace is used, so a link that is merely slow or lossy counts as working.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Iterator
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
 from simswarm.swarm.base.trace import TraceRecord
+
+_OUTAGE_KINDS = ("process.crash", "process.pause", "node.failed")
 
 
 class QuorumTracker:
@@ -49,3 +51,21 @@ class QuorumTracker:
             return voter not in self._observed
         # A member with a higher term rejects the leader's entries.
         return leader not in roles or roles[voter].term <= roles[leader].term
+
+
+def find_lost_roles(records: Iterable[TraceRecord]) -> Iterator[str]:
+    """Yield the Raft role of each manager that stopped, froze, was cut off or stepped down."""
+    history = RunHistory()
+    links = FaultyLinks()
+    roles = history.current_roles
+    for record in records:
+        if record.kind in LINK_KINDS:
+            links.on_record(record)
+            for leader in history.leaders:
+                if cut_off := sum(links.is_raft_blocked(node, leader) for node in roles):
+                    yield "follower" if 2 * cut_off < len(roles) else "leader"
+        elif record.kind in _OUTAGE_KINDS and record.node in roles and record.t_ns >= 0:
+            yield roles[record.node].role
+        history.on_record(record)
+    if any(span.role == "leader" and (span.end or 0) > 0 for span in history.roles):
+        yield "leader"

@@ -70,9 +70,10 @@ def _round_trip_json(value: object) -> object:
 
 def _is_significant_change(change: ChangedValue) -> bool:
     # Line numbers refer to the original file in the bundle, and to the locked one in the replay.
+    # `worst` comes from runs outside the bundle.
     match change:
         case ((key, *_), _, _) if key in _NOT_REPEATABLE:
             return False
-        case ((*_, "line"), int(), int()):
+        case ((*_, "line"), int(), int()) | (("expectations", _, "worst"), _, _):
             return False
     return True

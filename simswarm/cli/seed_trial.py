@@ -1,0 +1,44 @@
+"""The results of a scenario with several seeds, which `seeds.py` collects and `show.py` prints."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+
+if TYPE_CHECKING:
+    from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+    from simswarm.runner.results.run import Run
+
+SeedVerdicts: TypeAlias = "Mapping[int, Verdict]"
+"""The verdict of each seed with which a scenario was run."""
+
+
+class SeedResult(NamedTuple):
+    """The result of an expectation with one seed."""
+
+    seed: int
+    outcome: ExpectationResult
+
+    def is_clearly_worse_than(self, reported: ExpectationResult) -> bool:
+        """Return True for fewer replicas, a tenth less margin, or 1.5 times the measured value."""
+        if reported.margin is None or self.outcome.margin is None:
+            return self.outcome.margin is not None
+        loss = reported.margin - self.outcome.margin
+        value = reported.measured or 0
+        has_fewer_replicas = (self.outcome.measured or 0) < value  # Only replicas have a minimum.
+        # Far from the limit, less than one unit, such as a second, is only jitter.
+        threshold = min(reported.margin / 10, max(value / 2, 1))
+        return loss > 0 and (has_fewer_replicas or loss >= threshold)
+
+
+class SeedTrial(NamedTuple):
+    """The outcome of running a scenario with several seeds."""
+
+    reported: Run
+    """The first run that has failed, or else that of the first seed."""
+    verdicts: SeedVerdicts
+    was_interrupted: bool
+    worst: Mapping[int, SeedResult]
+    """After a pass with several seeds, each expectation's smallest margin, by its index."""
+    has_spared_leader: bool
+    """True after a pass in which some seed has lost a manager, but none has lost the leader."""
