@@ -28,7 +28,7 @@ from simswarm.runner.state.addresses import count_free_addresses
 from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.base.values import Labels, label, replace
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.networks import OVERLAY, Attachment, VirtualAddress, extract_service_name
@@ -52,6 +52,7 @@ from simswarm.swarm.model.specs import (
     Availability,
     Global,
     GlobalJob,
+    NodeRole,
     RestartCondition,
     get_desired_task_count,
 )
@@ -234,6 +235,8 @@ class CommittedState:
     """Each service and constraint so far that has named an IP address or an unknown node ID."""
     nodes_without_address: dict[str, str] = field(default_factory=dict)
     """Network name → the first node that has started a task without having an address in it."""
+    used_nodes: dict[tuple[str, NodeRole, Labels], Node] = field(default_factory=dict)
+    """Each node that has started a task, once for each role and set of labels that it had then."""
     node_names: dict[str, str] = field(default_factory=dict)
     """Node id → name, for all nodes so far, including removed nodes."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
@@ -531,6 +534,8 @@ class CommittedState:
         if state == TaskState.RUNNING and times.started is None:
             times.started = now
             self._record_missing_node_address(task)
+            if facts := self.nodes.get(task.node_id):
+                self.used_nodes[task.node_id, facts.node.role, facts.node.spec.labels] = facts.node
         elif state > TaskState.RUNNING and times.ended is None:
             times.ended = now
             service = self.services.get(task.service_id)

@@ -36,6 +36,7 @@ def find_unmet_premises(run: RunFacts) -> Iterator[UnmetPremise]:
         yield from contradictions.find_doubtful_assumptions(
             scenario, run.simulation.inferred, run.usage.reached, run.real_images
         )
+        yield from contradictions.find_unseen_backends(run)
         yield from contradictions.find_foreign_constraints(scenario, view)
         yield from contradictions.find_nodes_without_address(view)
         yield from contradictions.find_contradicted_checks(scenario, view, run.real_images)

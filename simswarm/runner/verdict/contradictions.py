@@ -16,17 +16,27 @@ from simswarm.runner.verdict.assumptions import (
     has_downtime_limit,
     is_interpreted,
 )
+from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.copied_constraints import rewrite_copied_constraint
 from simswarm.scenario.loading.traefik import describe_unknown_endpoint
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application, Resolve
 from simswarm.scenario.model.images import shorten_image_name
-from simswarm.scenario.programs.inference import InferenceResult, infer_applications
+from simswarm.scenario.programs.container_provider import explain_unseen_route
+from simswarm.scenario.programs.inference import (
+    InferenceResult,
+    find_flow_targets,
+    infer_applications,
+)
 from simswarm.scenario.programs.polling import Poller
-from simswarm.scenario.programs.proxies import find_routing_label
+from simswarm.scenario.programs.proxies import detect_proxy_program, find_routing_label
+from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.traefik.backends import PORT_LABEL_HINT
 from simswarm.swarm.base.values import replace
+
+CONTAINER_PROVIDER = "providers.docker"
+"""The name of the premise that Traefik sees the containers of its backends."""
 
 
 def find_doubtful_assumptions(
@@ -76,6 +86,43 @@ def _describe_missing_port(
         f"{PORT_LABEL_HINT}. If another provider has the route, set "
         f"applications.{poller.service.name}.resolve to always"
     )
+
+
+def find_unseen_backends(run: RunFacts) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each backend that gets requests, but that Traefik may not see."""
+    committed = run.simulation.view.committed
+    services = Services(run.scenario)
+    for service in services:
+        # The index lacks some changes, such as the constraints of an `update` event.
+        if current := committed.services_by_name.get(service.name):
+            service.versions.append(current.service.spec)
+    final_nodes = [facts.node for facts in committed.nodes.values()]
+    for route in dict.fromkeys(_list_traefik_routes(run)):
+        proxy, backend = (services.by_name[name] for name in route)
+        for nodes in (final_nodes, list(committed.used_nodes.values())):
+            if unseen := explain_unseen_route(proxy, backend, services, nodes):
+                message = f"{unseen.reason}; {unseen.hint}"
+                yield UnmetPremise(CONTAINER_PROVIDER, "assumption", message)
+                break
+
+
+def _list_traefik_routes(run: RunFacts) -> Iterator[tuple[str, str]]:
+    """Yield the name of each simulated Traefik with each backend that it may pass requests to."""
+    inferred = run.simulation.inferred
+    services = inferred.services
+    for proxy in services:
+        is_real = shorten_image_name(proxy.spec.task.container.image) in run.real_images
+        if is_real or detect_proxy_program(proxy) != "traefik":
+            continue
+        labelled = [service for service in services if find_routing_label(proxy, service)]
+        # A request that is addressed to Traefik itself may be meant for any of its backends.
+        backends = [*labelled] if any(event.request for event in run.scenario.events) else []
+        for flow in inferred.flows:
+            if flow.through == proxy.name:
+                backends += find_flow_targets(flow, services)
+            elif proxy.name in inferred.list_path(flow):
+                backends += labelled
+        yield from ((proxy.name, backend.name) for backend in backends)
 
 
 def find_foreign_constraints(scenario: Scenario, view: ClusterView) -> Iterator[UnmetPremise]:

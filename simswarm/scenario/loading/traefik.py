@@ -14,6 +14,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import ANY_NETWORK, POLL_INTERVAL, Resolve
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.container_provider import explain_unseen_backend
 from simswarm.scenario.programs.polling import SOCKET_HINT, Poller, Polling, list_task_networks
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import (
@@ -114,6 +115,7 @@ def list_traefik_mistakes(
     if not candidates:
         polling = Polling(POLL_INTERVAL, None, "managers", None, Provider())
         instances = [_Traefik(None, polling, stack_name)]
+    nodes = build_scheduler_nodes(scenario.cluster) if scenario and candidates else None
     for service in services:
         results = [
             [
@@ -128,6 +130,8 @@ def list_traefik_mistakes(
             is_certain = all(any(mistake.failing_proxy for mistake in own) for own in results)
             for mistake in results[0]:
                 yield mistake if is_certain else mistake._replace(failing_proxy=None)
+        elif candidates and (unseen := explain_unseen_backend(service, services, nodes)):
+            yield TraefikMistake("W243", service, ("labels",), unseen.reason, unseen.hint)
 
 
 # ── Traefik's own service ────────────────────────────────────────────────────────────────────

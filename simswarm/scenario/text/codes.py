@@ -146,7 +146,8 @@ EXPLANATIONS: dict[str, str] = {
     "a socket, with an endpoint that doesn't exist, or in a version that is too old for the "
     "engine, it has no routes.",
     "W243": "Traefik creates no route from these labels. Its Swarm provider reads only the labels "
-    "under `deploy`, and needs a label with the service's port.",
+    "under `deploy`, and needs a label with the service's port. Its container provider sees only "
+    "one node.",
     "W250": "Two servers can use one data directory at the same time: during a start-first "
     "update, as replicas, or as two services. This damages the data, or the second server exits.",
     "W251": "The service has a volume, but not where its program stores data, so each new task "

@@ -168,7 +168,7 @@ def test_traefik_needs_a_socket_or_an_endpoint(
 
 
 OLD = {"image": "traefik:v3.6.0"}
-ON_CONTAINER = {"labels": ["traefik.enable=true", PORT]}
+ON_CONTAINER = {"labels": ["traefik.enable=true", PORT], **on("manager")}
 API_CASES = {
     "2.10": ("29.3", V2 | {"image": "traefik:v2.10"}, None, True),
     "2.11.30": ("29", V2 | {"image": "traefik:2.11.30"}, None, True),

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from simswarm.analysis.audit.checks.context import has_assumed_nodes
 from simswarm.analysis.audit.experiments.probe import Probe
 from simswarm.analysis.audit.experiments.setup import Setup
 from simswarm.analysis.audit.experiments.weakness import Weakness
 from simswarm.analysis.audit.services.routes import get_route_proxies
+from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mistakes
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.container_provider import explain_unseen_backend
 from simswarm.scenario.programs.reachability import find_unreachable_hosts
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import select_traefik_labels
@@ -115,6 +118,19 @@ def _explain_missing_name(caller: KnownService, callee: KnownService, host: str)
         f"add {choice} {', '.join(networks)} to {caller.name}, "
         "or attach both services to a new network",
     )
+
+
+def describe_unseen_backends(setup: Setup) -> Iterator[str]:
+    """Yield a "not checked" line for each backend that Traefik's container provider may not see."""
+    nodes = build_scheduler_nodes(setup.audit_input.scenario.cluster)
+    services = setup.services
+    for name, profile in setup.profiles.items():
+        # Assumed labels can put services on one node that are apart in the real swarm.
+        path = profile.route.path if profile.route else (name,)
+        is_assumed = any(has_assumed_nodes(setup, setup.profiles[hop]) for hop in path)
+        known_nodes = None if is_assumed and len(nodes) > 1 else nodes
+        if unseen := explain_unseen_backend(services.by_name[name], services, known_nodes):
+            yield f"whether requests reach {name}: {unseen.reason}; {unseen.hint}"
 
 
 def describe_doubtful_routes(setup: Setup, reported: Collection[str | None]) -> Iterator[str]:

@@ -28,6 +28,7 @@ from simswarm.runner.state.readiness import find_unready_services
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.shortages import find_exhausted_network, find_shortages
 from simswarm.runner.state.waiting import estimate_restart_time, is_ready
+from simswarm.runner.verdict.contradictions import CONTAINER_PROVIDER
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.model.objects import TaskState, UpdateState
@@ -232,6 +233,8 @@ class _Observer:
             return None  # Already reported; the checks determine why the maintenance stopped.
         is_short = any(name in find_unready_services(self._view) for name in self._job.services)
         for premise in runner.results.find_unmet_premises():
+            if premise.name == CONTAINER_PROVIDER:
+                continue  # The audit reports it once, and must still find the other weaknesses.
             event = None if premise.event is None else runner.scenario.events[premise.event]
             # Once Swarm has stopped restarting a task, a repeated exit finds no container.
             is_repeated_exit = event is not None and event.verb == "container" and event.id != FAULT

@@ -131,6 +131,16 @@ def is_found_as_container(provider: Provider, spec: ServiceSpec) -> bool:
     return has_labels and provider.reads_containers and not is_found_in_swarm
 
 
+def needs_container_provider(provider: Provider, spec: ServiceSpec) -> bool:
+    """Return True if only the provider for plain containers can give a service its route."""
+    has_labels = _asks_for_route(select_traefik_labels(spec.task.container.labels))
+    if provider.swarm == "unknown":
+        return has_labels and not select_traefik_labels(spec.labels)
+    if provider.swarm == "disabled" and not provider.has_other_providers:
+        return isinstance(classify_backend(provider, spec), RoutedByName)
+    return has_labels and is_found_as_container(provider, spec)
+
+
 def _asks_for_route(labels: dict[str, str]) -> bool:
     return bool(labels) and is_true(labels.get("traefik.enable", "true"))
 

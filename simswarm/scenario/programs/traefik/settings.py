@@ -57,6 +57,10 @@ class Provider(Value, frozen=True):
     """The groups of labels, as in `traefik.swarm.network`, that this version reads."""
     reads_containers: bool = False
     """True if the provider for plain containers is enabled, which reads container labels."""
+    container_host: str = ""
+    """Like `endpoint_host`, for the provider for plain containers."""
+    swarm_option: str = "providers.swarm"
+    """The option that enables the Swarm provider in this version, for hints."""
     has_other_providers: bool = False
     """True if routes can also come from a file or a key-value store."""
     invalid_option: str = ""
@@ -101,22 +105,34 @@ def read_provider(container: ContainerSpec, configs: Mapping[str, bytes]) -> Pro
     # A tag such as `3.2` stands for the latest release that begins with these numbers.
     is_old = is_swarm_mode or version < _FIRST_WITH_SWARM_LABELS[: len(version)]
     first_to_negotiate = (3, 6, 1) if version >= (3,) else (2, 11, 31)
-    host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", own.get("endpoint", ""))
     return Provider(
         swarm=swarm,
         interval=_parse_interval(own.get("refreshseconds") or own.get("swarmmoderefreshseconds")),
         network=own.get("network", ""),
         is_exposed_by_default=is_true(own.get("exposedbydefault", "true")),
         constraints=own.get("constraints", ""),
-        endpoint_host=host[1] if host else "",
+        endpoint_host=_parse_host(own.get("endpoint", "")),
         has_socket=mounts_docker_socket(container),
         lacks_socket=swarm == "enabled" and _lacks_socket(container, own.get("endpoint", "")),
         label_groups=("docker",) if is_old else ("swarm", "docker"),
         reads_containers=has_docker and not is_swarm_mode,
+        container_host=_parse_host(options.get("providers.docker.endpoint", "")),
+        swarm_option=_name_swarm_option(version),
         has_other_providers=has_others,
         invalid_option=_find_invalid_option(options, version),
         has_fixed_api=version < first_to_negotiate[: len(version)],
     )
+
+
+def _parse_host(endpoint: str) -> str:
+    host = re.match(r"(?:tcp|https?|ssh)://(?:[^@/]*@)?([^:/]+)", endpoint)
+    return host[1] if host else ""
+
+
+def _name_swarm_option(version: tuple[int, ...]) -> str:
+    if not version:
+        return "providers.swarm (providers.docker.swarmMode in Traefik 2)"
+    return "providers.swarm" if version >= (3,) else "providers.docker.swarmMode"
 
 
 def _lacks_socket(container: ContainerSpec, endpoint: str) -> bool:
