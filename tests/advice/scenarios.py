@@ -131,7 +131,7 @@ def _add_event(scenario: Scenario, event: str, random: Random) -> None:
         return
     scenario["events"] = [{"at": at, "update": {"service": "web", "image": "shop/web:2"}}]
     if event == "broken release":
-        broken = {"listen": "never", "exit": {"after": "2s", "code": 1}}
+        broken = {"listen": "never", "exit": {"after": random.choice(["2s", "12s"]), "code": 1}}
         scenario["images"]["shop/web:2"] |= broken
         rolled_back = {"service": "web", "state": "rollback_completed", "within": "70s"}
         scenario["expect"].append({"update": rolled_back})

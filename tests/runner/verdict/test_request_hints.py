@@ -9,7 +9,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run as run_command
 from simswarm.scenario.loading.load import check
-from tests.advice.obeying import list_hints
+from tests.advice.obeying import apply_order, list_hints
 
 pytestmark = pytest.mark.slow
 
@@ -116,6 +116,15 @@ def test_a_paused_update_is_told_to_roll_back_unless_it_has_data(volumes, is_ord
     assert hint.startswith("The update of web paused")
     assert ("`update_config: {failure_action: rollback}`" in hint) == is_ordered
     assert ("simswarm audit" in hint) != is_ordered
+
+
+def test_a_release_that_crashes_late_rolls_back_with_the_advised_monitor():
+    images = {"web:2": {"exit": {"after": "40s", "code": 1}}}
+    expect = [{"update": {"service": "web", "state": "rollback_completed", "within": "2m"}}]
+    scenario = build_scenario({}, images=images, traffic=[], expect=expect)
+    order = "update_config: {failure_action: rollback, monitor: 1m}"
+    assert f"`{order}`" in read_hints(scenario)
+    assert simswarm.run(apply_order(scenario, order)).verdict == "pass"
 
 
 def test_a_failure_long_after_an_update_is_not_blamed_on_it():

@@ -11,7 +11,7 @@ from simswarm.runner.verdict.hints.externals import advise_on_external_resources
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.left_data import advise_on_left_data
 from simswarm.runner.verdict.hints.lossy_updates import advise_on_lossy_updates
-from simswarm.runner.verdict.hints.paused_updates import advise_on_paused_updates
+from simswarm.runner.verdict.hints.missing_rollbacks import advise_on_missing_rollbacks
 from simswarm.runner.verdict.hints.single_replicas import advise_on_single_replicas
 from simswarm.runner.verdict.hints.slow_phases import advise_on_slow_phases
 from simswarm.runner.verdict.hints.two_writers import advise_on_two_writers
@@ -24,7 +24,7 @@ SUBJECTS = (
     ("pin-data", advise_on_left_data),
     ("two-writers", advise_on_two_writers),
     ("single-replica", advise_on_single_replicas),
-    ("paused-update", advise_on_paused_updates),
+    ("no-rollback", advise_on_missing_rollbacks),
     ("lossy-update", advise_on_lossy_updates),
     ("slow-phase", advise_on_slow_phases),
 )
