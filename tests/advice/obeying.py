@@ -19,7 +19,7 @@ _ORDER = re.compile(r"(?<=`)(?:\w+: [^`]+|traefik\.[\w.]+=true)(?=`)|named volum
 
 
 class Outcome(NamedTuple):
-    """What has happened to a user who obeyed."""
+    """The result of obeying the hints for one scenario."""
 
     hints: list[str]
     """The hints that were followed."""

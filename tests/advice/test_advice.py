@@ -43,4 +43,4 @@ def test_no_order_does_harm_or_repeats(count):
 def test_planted_bad_advice_is_caught(monkeypatch, rule, planted, traits, violation):
     monkeypatch.setattr(Safety, rule, planted)
     outcomes = generate_outcomes(partial(build_scenario, traits=traits, event="release"), 20)
-    assert any(found.startswith(violation) for one in outcomes for found in one.violations)
+    assert any(found.startswith(violation) for outcome in outcomes for found in outcome.violations)

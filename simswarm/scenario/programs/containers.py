@@ -72,6 +72,12 @@ def forecast_service(spec: ServiceSpec, scenario: Scenario) -> Forecast:
     return forecast_container(sketch_container(spec), behaviour)
 
 
+def has_health_check(spec: ServiceSpec, scenario: Scenario) -> bool:
+    """Return True if a service has a health check of its own, or inherits that of its image."""
+    health = spec.task.container.health
+    return scenario.behaviour(spec).healthy is not None if health is None else not health.is_off
+
+
 def sketch_container(spec: ServiceSpec) -> ContainerConfig:
     """Return the settings that all containers of a service share; their secrets are empty."""
     container = spec.task.container

@@ -157,7 +157,9 @@ def test_a_flow_that_never_worked_gets_only_the_warning_of_check(
     events = [{"at": "5s", "crash": "running(web)", "for": "20s"}]
     file = tmp_path / "s.yaml"
     file.write_text(json.dumps(scenario | {"traffic": traffic, "events": events}))
-    (warning,) = (f"{one.message}; {one.hint}" for one in check(file) if one.code == code)
+    (warning,) = (
+        f"{problem.message}; {problem.hint}" for problem in check(file) if problem.code == code
+    )
     assert run_command(["run", "s.yaml"]) == 1
     lines = capsys.readouterr().out.splitlines()
     hints = [line for line in lines if line.startswith("  hint")]

@@ -17,6 +17,7 @@ from simswarm.analysis.audit.services.routes import (
 from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.one_shots import may_run_once
+from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.storage import Storage
 from simswarm.scenario.safe_changes import Safety, assess_safety
@@ -157,7 +158,6 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
         container = spec.task.container
         image = scenario.behaviour(spec)
         safety = assess_safety(service, scenario, is_proxied=is_proxied(route))
-        health = container.health
         entry = route and next(
             (hop for hop in route.path if hop not in get_route_proxies(route)), None
         )
@@ -171,7 +171,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             safety=safety,
             may_run_once=may_run_once(service, safety.storage.data, scenario, services),
             quorum=quorums.get(spec.name, ()),
-            has_health_check=image.healthy is not None if health is None else not health.is_off,
+            has_health_check=has_health_check(spec, scenario),
             is_image_inspected=audit_input.inspected_images.get(container.image, False),
             is_start_time_known=image.listen is not None,
             has_proxy_labels=has_proxy_labels(service),

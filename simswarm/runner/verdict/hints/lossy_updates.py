@@ -13,6 +13,7 @@ from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.single_replicas import order_second_replica
 from simswarm.runner.verdict.hints.wording import find_obstacle, format_condition, refer_to_audit
 from simswarm.scenario.loading.write import format_flow_style
+from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.traefik.backends import Discovered, find_only_port
 from simswarm.scenario.programs.traefik.settings import Provider
 from simswarm.scenario.safe_changes import Risk, choose_start_period
@@ -33,7 +34,11 @@ def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
         return
     losses: defaultdict[str, list[RequestOutcome]] = defaultdict(list)
     for t, cause in _list_losses(failure):
-        own = [one for one in changes if one.get("service") == cause.callee and one.t_ns <= t]
+        own = [
+            change
+            for change in changes
+            if change.get("service") == cause.callee and change.t_ns <= t
+        ]
         if not own:
             continue
         has_ended = own[-1].get("to") in (None, "completed", "rollback_completed")
@@ -129,8 +134,7 @@ class _LossyUpdate:
     def _advise_on_health(self) -> Iterator[str]:
         spec = self._spec
         image = self._scenario.behaviour(spec)
-        health = spec.task.container.health
-        is_checked = image.healthy is not None if health is None else not health.is_off
+        is_checked = has_health_check(spec, self._scenario)
         was_refused = self._was_down or any(cause.error == REFUSED for cause in self._unaccepted)
         if is_checked and any(cause.culprit == "starting" for cause in self._unaccepted):
             yield f"The health check of {self._name} passes before its server listens."

@@ -19,7 +19,9 @@ def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
     updates = (expectation.update for expectation in scenario.expect)
     intended = {update.service for update in updates if update and update.state == "paused"}
     changes = (record for record in failure.run.world.trace if record.kind == "service.update")
-    unintended = {one.get("service") for one in changes if one.get("to") == "paused"} - intended
+    unintended = {
+        change.get("service") for change in changes if change.get("to") == "paused"
+    } - intended
     for name, service in failure.committed.services_by_name.items():
         if name in unintended:
             cause = f"The update of {name} paused, because a new task failed."
