@@ -41,6 +41,7 @@ from simswarm.swarm.raft.membership import (
     Membership,
     Transition,
 )
+from tests.swarm.raft.disk_image import DiskImage
 from tests.swarm.raft.formatting import (
     format_entries,
     format_membership,
@@ -50,7 +51,6 @@ from tests.swarm.raft.formatting import (
     format_status,
 )
 from tests.swarm.raft.harness import FixedEntropy, build_log
-from tests.swarm.raft.observer import DiskImage
 
 KINDS = {
     "add": ChangeKind.ADD_VOTER,

@@ -1,4 +1,4 @@
-"""Leases under bounded clock drift, with pauses, crashes and partitions (I15, I17).
+"""Leases under bounded clock drift, with pauses, crashes and partitions.
 
 Random runs of a few seconds rarely test that a lease promise survives a crash, so a test in
 `test_raft_reads.py` covers that.
@@ -10,10 +10,15 @@ import pytest
 
 from simswarm.swarm.raft import RawNode, Role, reads
 from simswarm.swarm.raft.raft import Raft
-from tests.swarm.raft.observer import InvariantViolation
-from tests.swarm.raft.timed_soup import run
+from tests.swarm.raft.search.violation import Violation
+from tests.swarm.raft.timed_group import run
 
 SHORT = 30_000
+LEASE_LAWS = (
+    "no leader is elected during a lease",
+    "no later term commits during a lease",
+    "reads are linearizable",
+)
 
 
 @pytest.mark.slow
@@ -23,9 +28,9 @@ def test_a_lease_holder_serves_no_stale_read(seed):
 
 
 def test_the_runs_have_enough_leases_and_leader_changes_to_be_meaningful():
-    groups = [run(seed, SHORT) for seed in range(6)]
-    assert sum(group.leases for group in groups) > 1000
-    assert sum(len(group.observer.leaders) for group in groups) > 20
+    runs = [run(seed, SHORT) for seed in range(6)]
+    assert sum(timed.leases for timed in runs) > 1000
+    assert sum(len(timed.group.history.elections) for timed in runs) > 20
 
 
 @pytest.mark.slow
@@ -76,11 +81,11 @@ def anybody_may_be_voted_for_at_any_time(patch):
 
 
 WRONG = [
-    (nobody_says_how_long_it_slept, 5, 1),
-    (lease_lasts_twice_as_long, 5, 8),
-    (lease_begins_with_the_answer, 5, 49),
-    (lease_outlives_a_transfer, 5, 7),
-    (anybody_may_be_voted_for_at_any_time, 10, 18),
+    (nobody_says_how_long_it_slept, 5, 5),
+    (lease_lasts_twice_as_long, 5, 1),
+    (lease_begins_with_the_answer, 5, 13),
+    (lease_outlives_a_transfer, 5, 3),
+    (anybody_may_be_voted_for_at_any_time, 10, 17),
 ]
 """Each bug, an election timeout with which it shows soon, and a seed that is known to find it."""
 
@@ -93,7 +98,7 @@ def test_a_wrong_lease_is_caught(mutant, ticks, first_seed, monkeypatch):
     for seed in range(first_seed, first_seed + 80):
         try:
             run(seed, SHORT, election_ticks=ticks)
-        except InvariantViolation as violation:
+        except Violation as violation:
             caught = str(violation)
             break
-    assert caught.split()[0] in ("I15", "I17")
+    assert caught in LEASE_LAWS

@@ -1,7 +1,4 @@
-"""The observer catches each bug that is planted in Raft, in random runs of the `Soup`.
-
-Each mutant omits one rule of the protocol. `check_invariants` is disabled, so that only the
-observer can catch it, from the entries and messages that members send, apply and store.
+"""The fuzzer finds each bug that is planted in Raft's elections and replication.
 
 Two classic mutants are equivalent here, and only the tests of the paper's rules detect them:
 "acknowledge the own last index" and "commit up to the own last index". Both need an append that
@@ -26,12 +23,12 @@ from simswarm.swarm.raft.messages import (
     LeaderHeartbeatReply,
     RequestVote,
 )
+from simswarm.swarm.raft.progress import Progress
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.step import RULES
-from tests.swarm.raft.observer import InvariantViolation
-from tests.swarm.raft.soup import run_random_events
-
-SEEDS = 80
+from tests.swarm.raft.planted_bugs import Bug, assert_found
+from tests.swarm.raft.search import application_laws, message_laws, state_laws
+from tests.swarm.raft.search.violation import require
 
 
 def vote_is_not_stored(patch):
@@ -57,18 +54,20 @@ def acknowledgement_does_not_wait_for_the_disk(patch):
 
 def entries_of_earlier_terms_are_counted(patch):
     def mutant(raft):
-        index = quorum.committed_index([held.match for held in raft.progress.values()])
-        if raft.log.commit_to(index):
+        commit(raft)
+        index = quorum.committed_index([voter.match for voter in raft.voting])
+        if not raft.outgoing_voting and raft.log.commit_to(index):
             raft.append_due = True
 
+    commit = leader_rules.maybe_commit
     patch.setattr(leader_rules, "maybe_commit", mutant)
 
 
 def leader_counts_itself_before_its_disk(patch):
     append = leader_rules.append
 
-    def mutant(raft, data):
-        raft.progress[raft.id].match = append(raft, data)
+    def mutant(raft, *entry):
+        raft.progress[raft.id].match = append(raft, *entry)
         return raft.log.last_index
 
     patch.setattr(leader_rules, "append", mutant)
@@ -87,7 +86,7 @@ def stale_append_truncates(patch):
         if entries and entries[0].index <= log.last_index:
             log._truncate(entries[0].index)
         log._entries.extend(entries)
-        log.last_index = len(log._entries)
+        log.last_index = log.compacted_index + len(log._entries)
 
     patch.setattr(Log, "merge", mutant)
 
@@ -107,18 +106,21 @@ def previous_entry_is_not_compared(patch):
 def conflicting_entry_stays(patch):
     def mutant(log, entries):
         log._entries.extend(entry for entry in entries if entry.index > log.last_index)
-        log.last_index = len(log._entries)
+        log.last_index = log.compacted_index + len(log._entries)
 
     patch.setattr(Log, "merge", mutant)
 
 
 def replies_are_counted_not_voters(patch):
     def mutant(raft, voter, granted):
+        if raft.membership.outgoing or not raft.is_voter:
+            return record(raft, voter, granted)
         if voter != raft.id:
             raft.votes[1000 + len(raft.votes)] = granted
         yes = sum(raft.votes.values())
         return quorum.vote_result(yes, len(raft.votes) - yes, len(raft.membership.voters))
 
+    record = Raft.record_vote
     patch.setattr(Raft, "record_vote", mutant)
 
 
@@ -151,8 +153,8 @@ def replaced_entries_are_not_written_again(patch):
     take = Log.take_unwritten
 
     def truncate(log, index):
-        del log._entries[index - 1 :]
-        log.last_index = len(log._entries)
+        del log._entries[index - log.compacted_index - 1 :]
+        log.last_index = log.compacted_index + len(log._entries)
 
     def take_beyond(log):
         log.submitted_index = min(log.submitted_index, log.last_index)
@@ -189,47 +191,11 @@ def term_stays_when_standing_again(patch):
     patch.setattr(Raft, "become_candidate", mutant)
 
 
-UNSAFE = [
-    (vote_is_not_stored, "I8"),
-    (answers_do_not_wait_for_the_disk, "I8"),
-    (acknowledgement_does_not_wait_for_the_disk, "I8"),
-    (entries_of_earlier_terms_are_counted, "I10"),
-    (leader_counts_itself_before_its_disk, "I9"),
-    (any_log_is_up_to_date, "I4"),
-    (longer_log_wins_whatever_its_term, "I4"),
-    (stale_append_truncates, "I4"),
-    (previous_entry_is_not_compared, "I3"),
-    (conflicting_entry_stays, "I9"),
-    (replies_are_counted_not_voters, "I4"),
-    (half_is_a_majority, "I9"),
-    (vote_is_forgotten_when_stepping_down, "I7"),
-    (second_vote_in_a_term, "I7"),
-    (replaced_entries_are_not_written_again, "I8"),
-    (restart_skips_what_is_committed, "I5"),
-    (heartbeat_tells_the_whole_commit, "I18"),
-    (term_stays_when_standing_again, "I7"),
-]
+def leader_drops_uncommitted_entries(patch):
+    patch.setattr(leader_rules, "report_unreachable", lambda raft, _: raft.log.remove_uncommitted())
 
 
-def first_violation() -> str:
-    for seed in range(SEEDS):
-        try:
-            run_random_events(seed)
-        except InvariantViolation as violation:
-            return str(violation)
-    return f"none in {SEEDS} soups"
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("mutant", "name"), UNSAFE, ids=[mutant.__name__ for mutant, _ in UNSAFE])
-def test_the_observer_catches_the_mutant(mutant, name, monkeypatch):
-    monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
-    mutant(monkeypatch)
-    violation = first_violation()
-    assert violation.split()[0] == name
-
-
-# ── rules without which the group gets stuck: the fault-free phase shows it ──────────────────
+# ── rules without which the group gets stuck ─────────────────────────────────────────────────
 
 
 def old_leader_is_not_told_of_the_larger_term(patch):
@@ -266,28 +232,89 @@ def time_out_is_always_the_same(patch):
     patch.setattr(Raft, "_reset", mutant)
 
 
-STUCK = [
-    old_leader_is_not_told_of_the_larger_term,
-    full_window_is_silent,
-    rejection_is_ignored,
-    heartbeat_answer_does_not_renew_appends,
-    time_out_is_always_the_same,
+def commit_waits_for_a_heartbeat(patch):
+    patch.setattr(Progress, "can_advance_commit_index", lambda progress, committed: False)
+
+
+def quorum_is_always_active(patch):
+    patch.setattr(leader_rules, "_check_quorum_active", lambda raft: True)
+
+
+def heartbeat_response_is_no_contact(patch):
+    def mutant(raft, message):
+        before = raft.progress[message.source].last_contact
+        leader_rules.on_heartbeat_reply(raft, message)
+        raft.progress[message.source].last_contact = before
+
+    patch.setitem(RULES[Role.LEADER], LeaderHeartbeatReply, mutant)
+
+
+def every_acknowledgement_causes_an_append(patch):
+    def mutant(raft, message):
+        leader_rules.on_append_reply(raft, message)
+        leader_rules._send_append(raft, message.source, raft.progress[message.source])
+
+    patch.setitem(RULES[Role.LEADER], AppendEntriesReply, mutant)
+
+
+def batch_is_always_ready(patch):
+    patch.setattr(RawNode, "has_ready", lambda node: True)
+
+
+BUGS = [
+    Bug(vote_is_not_stored, "a vote is durable"),
+    Bug(answers_do_not_wait_for_the_disk, "a vote is durable"),
+    Bug(acknowledgement_does_not_wait_for_the_disk, "an acknowledgement is durable"),
+    Bug(entries_of_earlier_terms_are_counted, "a leader commits an entry of its term"),
+    Bug(leader_counts_itself_before_its_disk, "a quorum stores what is committed"),
+    Bug(any_log_is_up_to_date, "only an up-to-date log gets a vote"),
+    Bug(longer_log_wins_whatever_its_term, "only an up-to-date log gets a vote", 63),
+    Bug(stale_append_truncates, "a quorum stores what is committed", 15),
+    Bug(previous_entry_is_not_compared, "log matching", 63),
+    Bug(conflicting_entry_stays, "a follower acknowledges only its leader's entries", 13),
+    Bug(replies_are_counted_not_voters, "a quorum elects a leader", 65),
+    Bug(half_is_a_majority, "a quorum elects a leader"),
+    Bug(vote_is_forgotten_when_stepping_down, "a vote lasts for its term"),
+    Bug(second_vote_in_a_term, "a vote lasts for its term"),
+    Bug(replaced_entries_are_not_written_again, "the persisted index is durable", 13),
+    Bug(restart_skips_what_is_committed, "state machine safety"),
+    Bug(heartbeat_tells_the_whole_commit, "no member stops"),
+    Bug(term_stays_when_standing_again, "a vote lasts for its term"),
+    Bug(old_leader_is_not_told_of_the_larger_term, "a quorum elects a lasting leader", 143),
+    Bug(full_window_is_silent, "at rest, all members have applied everything", 10),
+    Bug(rejection_is_ignored, "at rest, all members have applied everything"),
+    Bug(heartbeat_answer_does_not_renew_appends, "at rest, all members have applied everything"),
+    Bug(time_out_is_always_the_same, "a quorum elects a lasting leader"),
+    Bug(leader_drops_uncommitted_entries, "a leader only appends", 16),
+    Bug(commit_waits_for_a_heartbeat, "a write needs no tick"),
+    Bug(quorum_is_always_active, "a leader without a quorum steps down"),
+    Bug(heartbeat_response_is_no_contact, "a group stays at rest"),
+    Bug(every_acknowledgement_causes_an_append, "the members fall silent between two ticks"),
+    Bug(batch_is_always_ready, "a member's batches end"),
 ]
 
 
-def first_disagreement() -> str:
-    for seed in range(SEEDS):
-        soup = run_random_events(seed)
-        try:
-            soup.run_without_faults(rounds=120)
-            soup.check_agreement()
-        except InvariantViolation as violation:
-            return str(violation)
-    return f"none in {SEEDS} soups"
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", BUGS, ids=str)
+def test_the_fuzzer_finds_the_bug(bug, monkeypatch):
+    assert_found(bug, monkeypatch)
+
+
+LATER_HARM = [
+    Bug(half_is_a_majority, "election safety"),
+    Bug(any_log_is_up_to_date, "leader completeness"),
+    Bug(conflicting_entry_stays, "all members commit the same entries", 13),
+    Bug(second_vote_in_a_term, "one vote per term"),
+    Bug(vote_is_not_stored, "term and vote survive a crash"),
+]
+"""Laws that these bugs violate only after another law has ended the run."""
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mutant", STUCK)
-def test_a_fault_free_period_exposes_the_mutant(mutant, monkeypatch):
-    mutant(monkeypatch)
-    assert first_disagreement().split()[0] in ("V1", "V4")
+@pytest.mark.parametrize("bug", LATER_HARM, ids=str)
+def test_a_law_finds_the_bug_without_the_other_laws_of_safety(bug, monkeypatch):
+    for laws in (application_laws, message_laws, state_laws):
+        monkeypatch.setattr(
+            laws, "require", lambda holds, law: require(holds or law != bug.law, law)
+        )
+    assert_found(bug, monkeypatch)

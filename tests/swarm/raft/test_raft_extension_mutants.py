@@ -1,12 +1,4 @@
-"""Random runs catch bugs planted in membership, snapshots, pre-vote, transfers and reads.
-
-Each mutant names the invariant that is violated first, or all candidates if that varies.
-`check_invariants` is disabled, so that only the data that members send, apply and store counts.
-
-Some bugs are too rare to occur here within seconds, and are covered only by unit tests: the
-membership bug of 2015, an election by the new half of a joint configuration, a transfer that never
-ends, a dropped pre-vote of a smaller term, and a response to an earlier round of probes.
-"""
+"""The fuzzer finds bugs planted in membership, snapshots, pre-vote, transfers and reads."""
 
 from __future__ import annotations
 
@@ -31,12 +23,7 @@ from simswarm.swarm.raft.messages import (
 )
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.raft.step import RULES
-from tests.swarm.raft.observer import InvariantViolation
-from tests.swarm.raft.reconfiguring_soup import run_random_reconfigurations
-from tests.swarm.raft.soup import EVENTS, run_random_events
-
-SEEDS = 300
-READING = EVENTS | {"read": 20, "tick": 20, "cut": 1, "heal": 1}
+from tests.swarm.raft.planted_bugs import Bug, assert_found
 
 
 def two_changes_at_once(patch):
@@ -218,70 +205,7 @@ def follower_reads_before_it_has_applied(patch):
     patch.setitem(RULES[Role.FOLLOWER], ReadReply, mutant)
 
 
-UNSAFE = [
-    (two_changes_at_once, "I11"),
-    (new_half_decides_alone, "I9 I4"),
-    (learners_are_counted, "I1 I4 I9"),
-    (learners_commit, "I9"),
-    (log_proves_nothing, "I11"),
-    (snapshot_without_membership, "I16"),
-    (membership_is_not_restored, "I16"),
-    (old_snapshot_is_installed, "I6"),
-    (conflicting_end_survives_a_snapshot, "I3 I9 I8 I4 I11"),
-    (snapshot_is_acknowledged_before_it_is_stored, "I8"),
-    (compaction_passes_what_is_applied, "I6"),
-    (pre_vote_forgets_the_vote, "I7"),
-    (pre_votes_are_counted_as_votes, "I1 I4 I9"),
-    (follower_reads_before_it_has_applied, "I15"),
-]
-
-
-def first_violation(first_seed: int) -> str:
-    for seed in range(first_seed, first_seed + SEEDS):
-        try:
-            run_random_reconfigurations(seed)
-        except InvariantViolation as violation:
-            return str(violation)
-    return f"none in {SEEDS} storms"
-
-
-FIRST_SEEDS = {
-    learners_are_counted: 79,
-    log_proves_nothing: 55,
-    conflicting_end_survives_a_snapshot: 244,
-}
-"""The search for a rare bug begins with a seed that is known to find it."""
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("mutant", "names"), UNSAFE, ids=[m.__name__ for m, _ in UNSAFE])
-def test_the_observer_catches_the_mutant(mutant, names, monkeypatch):
-    monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
-    mutant(monkeypatch)
-    assert first_violation(FIRST_SEEDS.get(mutant, 0)).split()[0] in names.split()
-
-
-OLD_READS = [
-    read_before_an_entry_of_the_own_term,
-    read_without_asking_anybody,
-    follower_reads_before_it_has_applied,
-]
-
-
-@pytest.mark.parametrize("mutant", OLD_READS)
-def test_stale_reads_are_caught(mutant, monkeypatch):
-    mutant(monkeypatch)
-    caught = "nothing"
-    for seed in range(SEEDS):
-        try:
-            run_random_events(seed, 3000, events=READING, check_quorum=False)
-        except InvariantViolation as violation:
-            caught = str(violation)
-            break
-    assert caught.split()[0] == "I15"
-
-
-# ── rules without which the group gets stuck: the fault-free phase shows it ──────────────────
+# ── rules without which the group gets stuck ─────────────────────────────────────────────────
 
 
 def joint_configuration_is_left_only_at_the_first_try(patch):
@@ -318,27 +242,61 @@ def snapshot_is_sent_once(patch):
     patch.setattr(leader, "report_snapshot", lambda raft, peer, arrived: None)
 
 
-STUCK = [
-    (joint_configuration_is_left_only_at_the_first_try, "V5"),
-    (removed_leader_stays, "V1 V3 V4 V5"),
-    (snapshot_is_sent_once, "V4 V5 V1"),
+def transfer_waits_for_a_heartbeat(patch):
+    def mutant(raft, target):
+        raft.transferee = target
+        raft.transfer_ends = raft.ticks + raft.config.election_ticks
+
+    patch.setattr(leader, "transfer", mutant)
+
+
+def read_waits_for_a_heartbeat(patch):
+    patch.setattr(reads, "on_heartbeat_due", reads._begin_probe_round)
+    patch.setattr(reads, "confirm_waiting_reads", lambda raft: None)
+
+
+def change_waits_for_a_heartbeat(patch):
+    propose = reconfigure.propose
+
+    def mutant(raft, change):
+        was_due = raft.append_due
+        index = propose(raft, change)
+        raft.append_due = was_due
+        return index
+
+    patch.setattr(reconfigure, "propose", mutant)
+
+
+BUGS = [
+    Bug(two_changes_at_once, "one membership change at a time"),
+    Bug(new_half_decides_alone, "a quorum stores what is committed", 12),
+    Bug(learners_are_counted, "a quorum elects a leader", 21),
+    Bug(learners_commit, "a quorum stores what is committed"),
+    Bug(log_proves_nothing, "one membership change at a time", 853),
+    Bug(snapshot_without_membership, "a snapshot agrees with the log"),
+    Bug(membership_is_not_restored, "the applied entries determine the configuration"),
+    Bug(old_snapshot_is_installed, "a snapshot moves a member forward"),
+    Bug(conflicting_end_survives_a_snapshot, "log matching", 513),
+    Bug(snapshot_is_acknowledged_before_it_is_stored, "an acknowledgement is durable"),
+    Bug(compaction_passes_what_is_applied, "a quorum stores what is committed"),
+    Bug(pre_vote_forgets_the_vote, "a vote lasts for its term"),
+    Bug(pre_votes_are_counted_as_votes, "a quorum elects a leader"),
+    Bug(follower_reads_before_it_has_applied, "reads are linearizable", 76),
+    Bug(read_before_an_entry_of_the_own_term, "reads are linearizable", 388),
+    Bug(read_without_asking_anybody, "a quorum confirms a read after it began"),
+    Bug(
+        joint_configuration_is_left_only_at_the_first_try,
+        "at rest, no transfer or change is under way",
+    ),
+    Bug(removed_leader_stays, "at rest, no transfer or change is under way"),
+    Bug(snapshot_is_sent_once, "at rest, all members have applied everything", 247),
+    Bug(transfer_waits_for_a_heartbeat, "a transfer needs no tick"),
+    Bug(read_waits_for_a_heartbeat, "a read needs no tick"),
+    Bug(change_waits_for_a_heartbeat, "a change needs no tick"),
 ]
 
 
-def first_disagreement() -> str:
-    for seed in range(SEEDS):
-        soup = run_random_reconfigurations(seed)
-        try:
-            soup.run_without_faults(rounds=120)
-            soup.check_agreement()
-        except InvariantViolation as violation:
-            return str(violation)
-    return f"none in {SEEDS} storms"
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize(("mutant", "names"), STUCK, ids=[m.__name__ for m, _ in STUCK])
-def test_a_fault_free_period_exposes_the_mutant(mutant, names, monkeypatch):
-    monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)
-    mutant(monkeypatch)
-    assert first_disagreement().split()[0] in names.split()
+@pytest.mark.parametrize("bug", BUGS, ids=str)
+def test_the_fuzzer_finds_the_bug(bug, monkeypatch):
+    assert_found(bug, monkeypatch)
