@@ -9,6 +9,8 @@ from collections.abc import Sequence
 
 from tests.swarm.raft.search.runs import COMMAND, draw_plan, generate_seeds, run, shrink
 
+RUNS_PER_PROGRESS_LINE = 1000
+
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command, and return its exit code."""
@@ -28,6 +30,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return 1
         if seconds >= options.seconds:
             break
+        if count % RUNS_PER_PROGRESS_LINE == 0:
+            print(f"{count} runs in {seconds:.0f} CPU seconds", file=sys.stderr)
     print(f"No failure up to run {count}, in {seconds:.1f} CPU seconds.")
     return 0
 
