@@ -48,7 +48,7 @@ class Failure:
 
     @cached_property
     def checkers(self) -> list[ExpectationChecker]:
-        """The failed expectations, except those that would fail even without any event."""
+        """The failed expectations, except those that count a flow which never worked."""
         return [
             checker
             for checker, requests in self.requests.items()

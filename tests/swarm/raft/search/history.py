@@ -1,4 +1,4 @@
-"""What a global observer records about a Raft group. It survives the crashes of members."""
+"""Records the global history of a Raft group, which survives the crashes of members."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class History:
         self.step = 0
         """The logical time, which advances with every call to a member."""
         self.transitions = 0
-        """How often a member has got another role or configuration."""
+        """The number of changes to any member's role or configuration."""
         self.commits = [Commit(Entry(0, 0, b""), 0, Membership(founders))]
         """The committed entries by their index, with a placeholder at index 0."""
         self.elections: dict[Term, Election] = {}
