@@ -283,7 +283,9 @@ def test_two_writers_during_an_update_are_not_blamed_on_the_node():
 def test_no_deadline_is_met_at_the_expense_of_data(deploy, within, explanation):
     deadline = {"converged": {"after": "loss", "within": within}}
     scenario = build_scenario(POSTGRES | VOLUME | {"deploy": deploy}, deadline)
-    assert explanation in run_for_hints(scenario)["slow-phase"]
+    hint = run_for_hints(scenario)["slow-phase"]
+    assert explanation in hint
+    assert hint.endswith(f"{AUDIT} STACK")
 
 
 @pytest.mark.slow

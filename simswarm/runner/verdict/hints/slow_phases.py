@@ -16,7 +16,7 @@ from simswarm.runner.state.waits import Wait
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import list_briefly
+from simswarm.runner.verdict.hints.wording import list_briefly, refer_to_audit
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.agent.container import get_stop_grace_period
 from simswarm.swarm.base.time import Duration, format_duration
@@ -37,6 +37,8 @@ class _Remedy(NamedTuple):
     action: str
     ending: str | None = None
     """None if the action is a whole sentence that names no service."""
+    is_safe: bool = True
+    """False if the words only explain, because the change would endanger data."""
 
 
 def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
@@ -92,13 +94,17 @@ def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tu
     if not savings or avoidable < excess:
         return ()
     # Services that wait side by side must all become faster.
-    return tuple(
+    largest = max(savings.values())
+    chosen = [remedy for remedy, saving in savings.most_common() if saving >= 0.9 * largest]
+    statements = [
         remedy.action
         if remedy.ending is None
         else f"{remedy.action} {list_briefly(sorted(services[remedy]))}{remedy.ending}"
-        for remedy, saving in savings.most_common()
-        if saving >= 0.9 * max(savings.values())
-    )
+        for remedy in chosen
+    ]
+    if not all(remedy.is_safe for remedy in chosen):
+        statements.append(refer_to_audit(failure.run.scenario))
+    return tuple(statements)
 
 
 def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
@@ -118,12 +124,12 @@ def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
             if failure.services_with_data:
                 names = list_briefly(failure.services_with_data)
                 risk = f"even short outages then endanger the data of {names}"
-                return _Remedy(f"A shorter {setting} would be faster, but {risk}.")
+                return _Remedy(f"A shorter {setting} would be faster, but {risk}.", is_safe=False)
             return _Remedy(f"Lower {setting}; in return, short outages move tasks.")
         case Phase.PLACEMENT if task.status.error:
             if latest.name in failure.services_with_data:
                 reason = f", which may lack its data on a further node: {task.status.error}."
-                return _Remedy("No node could run", reason)
+                return _Remedy("No node could run", reason, is_safe=False)
             action = "Add a suitable node, or relax the placement or the reservations of"
             return _Remedy(action, f": {task.status.error}.")
         case _ if any(len(exits) > 1 for exits in latest.exits.values()):
