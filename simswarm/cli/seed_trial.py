@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 if TYPE_CHECKING:
     from simswarm.runner.expectations.checker import ExpectationResult, Verdict
     from simswarm.runner.results.run import Run
+    from simswarm.runner.results.schema import Spared
 
 SeedVerdicts: TypeAlias = "Mapping[int, Verdict]"
 """The verdict of each seed with which a scenario was run."""
@@ -40,5 +41,5 @@ class SeedTrial(NamedTuple):
     was_interrupted: bool
     worst: Mapping[int, SeedResult]
     """After a pass with several seeds, each expectation's smallest margin, by its index."""
-    has_spared_leader: bool
-    """True after a pass in which some seed has lost a manager, but none has lost the leader."""
+    spared: Spared | None
+    """After a pass, what the faults could have hit but did with no seed, if anything."""

@@ -35,6 +35,8 @@ def try_seeds(scenario: Scenario) -> SeedTrial:
     The first seed must pass for the others to be tried. Ctrl-C keeps the runs that have finished.
     An error is raised as by `run_with_progress`, below a header that names its seed.
     """
+    from simswarm.runner.results.coverage import find_spared, measure_coverage
+
     runs: list[Run] = []
     was_interrupted = False
     seed = SEEDS[0]
@@ -57,9 +59,10 @@ def try_seeds(scenario: Scenario) -> SeedTrial:
     print_header(scenario, reported.seed)
     verdicts = {run.seed: run.verdict for run in runs}
     if reported.verdict != "pass":
-        return SeedTrial(reported, verdicts, was_interrupted, worst={}, has_spared_leader=False)
+        return SeedTrial(reported, verdicts, was_interrupted, worst={}, spared=None)
     worst = _find_worst_results([run for run in runs if run.verdict == "pass"])
-    return SeedTrial(reported, verdicts, was_interrupted, worst, _has_spared_leader(runs))
+    spared = find_spared([measure_coverage(run) for run in runs])
+    return SeedTrial(reported, verdicts, was_interrupted, worst, spared)
 
 
 def _find_worst_results(runs: list[Run]) -> dict[int, SeedResult]:
@@ -71,13 +74,6 @@ def _find_worst_results(runs: list[Run]) -> dict[int, SeedResult]:
         if with_margin and len(runs) > 1:
             worst[index] = min(with_margin, key=attrgetter("outcome.margin"))
     return worst
-
-
-def _has_spared_leader(runs: list[Run]) -> bool:
-    from simswarm.report.facts.quorum import find_lost_roles
-
-    lost = {role for run in runs for role in find_lost_roles(run._records)}
-    return bool(lost) and "leader" not in lost
 
 
 def _is_settled(runs: list[Run]) -> bool:

@@ -110,6 +110,8 @@ class ResultBuilder:
             _resolved=simulation.actions.resolved,
             remarks=remarks,
             failed_events=frozenset(failure.number for failure in failures),
+            _hit_replicas=frozenset(simulation.single_replicas.hit),
+            _missed_replicas=frozenset(simulation.single_replicas.missed),
         )
 
     # ── expectations and invariants ──────────────────────────────────────────────────────────

@@ -37,6 +37,7 @@ from simswarm.runner.implied_settings import depends_on_time
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.readiness import describe_stale_tables
+from simswarm.runner.state.single_replicas import SingleReplicas
 from simswarm.runner.state.stuck_updates import StuckUpdates
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
@@ -124,6 +125,7 @@ class Simulation:
         self.view = view = ClusterView(world, scenario, self.inferred, self._monitor)
         self._image_steps = ImageSteps()
         self._stuck_updates = StuckUpdates(world, view)
+        self.single_replicas = SingleReplicas(view)
 
         # What acts on the cluster
         self.copied_swarm = CopiedSwarm(world, view, scenario)
@@ -294,6 +296,8 @@ class Simulation:
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Apply a committed Raft log entry to the tracked cluster state."""
+        if self._has_begun:
+            self.single_replicas.before_commit(changes, self._clock())
         self.view.committed.commit(changes, self._clock())
         self.view.data.on_committed()
         for observer in self._observers:
@@ -324,6 +328,8 @@ class Simulation:
             self.view.data.on_listening_change(record)
         elif record.kind.startswith(_CONNECTIVITY_KINDS):
             self.view.invalidate_connectivity()
+            if self._has_begun:
+                self.single_replicas.on_record(record)
         for observer in self._observers:
             observer.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):

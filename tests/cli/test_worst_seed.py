@@ -1,4 +1,4 @@
-"""A pass of `simswarm run` shows its worst seed, and says if it has never lost the leader."""
+"""A pass of `simswarm run` shows its worst seed."""
 
 from __future__ import annotations
 
@@ -29,7 +29,6 @@ expect:
   - {availability: {service: web, max_downtime: 30s}}
 """
 """Has downtime only if the seed places the task on w1, which seed 1 doesn't."""
-SPARED = "a manager was lost, but never the leader: also test with `m1`"
 
 
 @pytest.fixture
@@ -107,56 +106,3 @@ def test_only_a_clearly_worse_seed_is_shown(reported, other, limit, is_shown):
         return ExpectationResult("web", "availability", "pass", 0, value, abs(limit - value), "", 0)
 
     assert SeedResult(2, build(other)).is_clearly_worse_than(build(reported)) == is_shown
-
-
-def build_faults(events, managers=3):
-    return f"""\
-simswarm: 1
-cluster: {{managers: {managers}, workers: 1, zones: [a, b, c]}}
-events: [{events}]
-expect: [{{at_end: "true"}}]
-"""
-
-
-@pytest.mark.parametrize(
-    "events",
-    [
-        "{at: 0s, crash: m2}",
-        "{at: 1s, crash: m2}, {at: 2s, restart: m2}",
-        "{at: 1s, crash: {target: m2, containers: stop}, for: 1s}",
-        "{at: 1s, pause: m2, for: 1s}",
-        "{at: 1s, partition: [[m2]], for: 1s}",
-        "{at: 1s, patch: {target: m2, down: 1s}}",
-        "{at: 1s, crash: zone=b}",
-    ],
-)
-def test_the_loss_of_a_follower_is_named_until_the_advice_is_followed(cli, monkeypatch, events):
-    monkeypatch.setattr(seeds, "STEP_LIMIT", 1)
-    report = cli(build_faults(events))
-    assert SPARED in report
-    assert "simswarm sweep" in report
-    followed = events.replace("m2", "m1").replace("zone=b", "zone=a")
-    assert "never the leader" not in cli(build_faults(followed))
-
-
-@pytest.mark.parametrize(
-    ("events", "managers"),
-    [
-        ("{at: 1s, crash: w1}", 3),
-        ("{at: 1s, partition: [[w1]], for: 1s}", 3),
-        ("{at: 1s, demote: m3}, {at: 20s, crash: m3}", 3),
-        ("{at: 1s, crash: followers, for: 40s}", 3),  # The leader steps down.
-        ("{at: 1s, crash: m1, for: 1s}", 1),
-    ],
-)
-def test_other_losses_get_no_advice_about_the_leader(cli, monkeypatch, events, managers):
-    monkeypatch.setattr(seeds, "STEP_LIMIT", 1)
-    assert "never the leader" not in cli(build_faults(events, managers))
-
-
-def test_one_seed_that_loses_the_leader_is_enough(cli):
-    scenario = build_faults("{at: 1s, crash: random(managers)}") + "until: 2s\n"
-    is_up = {simswarm.run(scenario, seed).result["nodes"]["m1"]["up"] for seed in seeds.SEEDS}
-    assert is_up == {True, False}
-    assert "never the leader" not in cli(scenario, "-q")
-    assert SPARED in cli(scenario.replace("random(managers)", "random(followers)"), "-q")

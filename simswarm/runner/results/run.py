@@ -153,6 +153,10 @@ class Run:
     """The unmet premises, notes, assumptions and hints, with a `code`, `effect` and `message`."""
     failed_events: frozenset[int] = frozenset()
     """The indexes of the events that didn't take effect, whether or not that was intended."""
+    _hit_replicas: frozenset[str] = frozenset()
+    """The services whose only replica was on a node that was crashed, cut off or drained."""
+    _missed_replicas: frozenset[str] = frozenset()
+    """The services whose only replica could have run on such a node, but ran elsewhere."""
 
     def __repr__(self) -> str:
         passed = sum(outcome.verdict == "pass" for outcome in self.expectations)

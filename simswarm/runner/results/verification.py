@@ -21,6 +21,7 @@ _NOT_REPEATABLE = (
     "recorded_digest",
     "remarks",
     "simswarm",
+    "spared",
     "timing",
     "warnings",
 )
