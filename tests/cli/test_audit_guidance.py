@@ -37,6 +37,14 @@ def test_services_that_no_longer_run_are_named_after_the_verdict(audit):
     assert "no longer in the stack: mail" in after
 
 
+def test_new_limitations_are_listed_if_the_old_file_is_empty(audit):
+    Path("empty.yml").touch()
+    code, text = audit("db.yml --against empty.yml")
+    assert code == 0
+    assert "warning[broken-release]" in text
+    assert "PASS  0 errors, 4 warnings." in text
+
+
 def test_old_limitations_pass_under_strict(audit):
     code, text = audit("db.yml --against db.yml --strict")
     after = text.partition("PASS")[2]

@@ -122,6 +122,8 @@ class Report:
     """The assumptions on which the verdict depends most."""
     unchecked_places: Mapping[str, Place] = field(default_factory=dict)
     """The location of each line in `unchecked` that is about one skipped service."""
+    is_comparison: bool = False
+    """True with `--against`, even if the older version is empty."""
     compared_files: tuple[str, ...] = ()
     """The files of the older version; empty if there is none."""
     reviews: tuple[Review, ...] = ()

@@ -44,7 +44,10 @@ class Summary:
     shown: tuple[Group, ...]
     """The errors, followed by the warnings that every report shows."""
     tabulated: tuple[Group, ...]
-    """The warnings for which the table is enough: downtimes that are brief or have no safe fix."""
+    """The warnings for which the table is enough: downtimes that are brief or have no safe fix.
+
+    In a comparison with an older version, none of them is new.
+    """
     unchecked: int
     verdict: Verdict
 
@@ -68,17 +71,20 @@ def summarize(report: Report, threshold: Threshold | None = None) -> Summary:
     errors = [entry for entry in report.entries if threshold.is_exceeded_by(entry)]
     others = [entry for entry in report.entries if not threshold.is_exceeded_by(entry)]
     others.sort(key=lambda entry: bool(entry.accepted) or not entry.is_new)
-    warnings = [entry for entry in others if not _is_tabulated(entry)]
+    warnings = [entry for entry in others if not _is_tabulated(report, entry)]
+    tabulated = [entry for entry in others if _is_tabulated(report, entry)]
     return Summary(
         shown=(*_merge(errors, "error"), *_merge(warnings, "warning")),
-        tabulated=_merge(filter(_is_tabulated, others), "warning"),
+        tabulated=_merge(tabulated, "warning"),
         unchecked=len(report.unchecked),
         verdict=report.decide_verdict(fail_on=threshold.severity, strict=threshold.is_strict),
     )
 
 
-def _is_tabulated(entry: Entry) -> bool:
+def _is_tabulated(report: Report, entry: Entry) -> bool:
     finding = entry.finding
+    if report.is_comparison and entry.is_new:
+        return False  # The table doesn't show which downtimes a change has introduced.
     if entry.accepted or entry.fix or not get_report_column(finding.experiment):
         return False
     if entry.suggestion is not None and finding.check == "deploy-loses-requests":

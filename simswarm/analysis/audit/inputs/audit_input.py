@@ -63,6 +63,8 @@ class AuditInput:
     """The declarations in the stack files. `data` includes the part that affects runs."""
     missing: MissingInput = field(default_factory=MissingInput)
     """The variables and files for which `stacks` contains placeholders."""
+    is_comparison: bool = False
+    """True with `--against`, even if the older version is empty."""
     compared_files: tuple[str, ...] = ()
     """The files of the older version."""
     comparison_scope: Sequence[str] = ()

@@ -65,7 +65,9 @@ def read_versions(
             for change in older.name_changes
         }
         scope = list(_describe_scope(older, stacks))
-        current = replace(current, comparison_scope=scope, renamed_stacks=renamed)
+        current = replace(
+            current, is_comparison=True, comparison_scope=scope, renamed_stacks=renamed
+        )
         if older.matched:
             with _attribute_errors_to_old_version():
                 old = _add_given_name(read_audit_input(older.matched, options, stacks), against)

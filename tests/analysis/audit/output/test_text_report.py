@@ -119,6 +119,21 @@ def test_an_unchecked_part_makes_a_passing_audit_undecided(report):
     assert summarize(replace(report, unchecked=("x",))).verdict == "fail"
 
 
+def test_a_comparison_lists_and_counts_each_new_finding_before_the_old_ones(report):
+    tabulated = [entry for group in summarize(report).tabulated for entry in group.entries]
+    assert {entry.finding.severity for entry in tabulated} == {"blip", "outage"}
+    for new in tabulated:
+        entries = tuple(replace(entry, is_new=entry is new) for entry in report.entries)
+        compared = replace(report, entries=entries, is_comparison=True)
+        text = format_text(compared)
+        first, *old = [block for block in text.split("\n\n") if ": warning[" in block]
+        assert f"warning[{new.finding.check}]" in first
+        assert "not new: " not in first
+        assert old
+        assert all("not new: " in block for block in old)
+        assert f"PASS  0 errors, {1 + len(old)} warnings." in text
+
+
 def test_ci_results_mark_the_findings_that_are_not_new(report):
     first, *others = report.entries
     compared = replace(report, entries=(replace(first, is_new=False), *others))
