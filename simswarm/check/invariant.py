@@ -87,6 +87,16 @@ class Invariant:
             replace(violation, at_ns=violation.at_ns - delay) for violation in self.violations
         ]
 
+    def detach(self) -> Invariant:
+        """Return a copy of the findings that checks nothing, and doesn't refer to the swarm."""
+        findings = Invariant(self.name, clock=int)  # Unlike a lambda, `int` can be pickled.
+        findings.checked = self.checked
+        findings.violations = self.violations
+        findings.suppressed = self.suppressed
+        findings.stopped = self.stopped
+        findings.has_raised = self.has_raised
+        return findings
+
     def on_deadline(self, key: str) -> None:
         """Run the check that was scheduled under this key with `Deadlines.schedule`."""
         raise NotImplementedError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
@@ -17,10 +17,13 @@ LINE_PERIOD = 10.0
 
 
 @contextmanager
-def show_progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callable[..., None]]:
+def show_progress_bar(
+    columns: Callable[[Any], Any], waited: float = 0, **task: Any
+) -> Iterator[Callable[..., None]]:
     """Show a progress bar, and yield a callback that updates it.
 
     The callback takes a plain-text status line and the fields of the `rich` task to update.
+    Without a terminal, the first line comes earlier by the seconds that the user has `waited`.
     """
     if state.shows_progress:
         from rich import progress
@@ -35,7 +38,7 @@ def show_progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Ca
             id = bar.add_task(**{"description": "", **task})
             yield lambda line, **fields: bar.update(id, **fields)
         return
-    next_line = time.monotonic() + LINE_PERIOD
+    next_line = time.monotonic() + LINE_PERIOD - waited
 
     def report(line: str, **_: Any) -> None:
         nonlocal next_line
@@ -47,7 +50,7 @@ def show_progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Ca
 
 
 @contextmanager
-def show_simulation_progress(verb: str = "simulated") -> Iterator[Callable[[int, int], None]]:
+def show_simulation_progress() -> Iterator[Callable[[int, int], None]]:
     """Show the progress of a run.
 
     Yields:
@@ -67,10 +70,40 @@ def show_simulation_progress(verb: str = "simulated") -> Iterator[Callable[[int,
         before = (
             f"waiting until the swarm has converged: {seconds} s" if now else "forming the swarm"
         )
-        line = f"{verb} {seconds} of {total / 1e9:.0f} s" if end else before
+        line = f"simulated {seconds} of {total / 1e9:.0f} s" if end else before
         report(f"  {line}", description=line, completed=now if end else 0, total=max(total, 1))
 
     with show_progress_bar(columns, total=1) as report:
+        yield update
+
+
+@contextmanager
+def show_seed_progress(seeds: Sequence[int], waited: float) -> Iterator[Callable[[int, int], None]]:
+    """Show that the first of the seeds has passed, and how far the others are.
+
+    Args:
+        seeds: All seeds of the scenario.
+        waited: The seconds that the first seed has taken.
+
+    Yields:
+        A callback that takes one of the other seeds, and the percentage of its run that is done.
+    """
+    first, *others = seeds
+    percentages = dict.fromkeys(others, 0)
+
+    def columns(rich: Any) -> Any:
+        return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
+
+    def update(seed: int, percent: int) -> None:
+        # A run can turn out longer than expected, but the display shouldn't go backwards.
+        percentages[seed] = max(percentages[seed], percent)
+        done = sum(percentages.values()) // len(others)
+        line = f"seed {first} passed; seeds {others[0]} to {others[-1]}: {done} %"
+        line += f" (--seed {first} skips them)"
+        report(f"  {line}", description=line, completed=done)
+
+    with show_progress_bar(columns, waited, total=100) as report:
+        update(others[0], 0)
         yield update
 
 

@@ -2,16 +2,52 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 if TYPE_CHECKING:
     from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+    from simswarm.runner.results.coverage import FaultCoverage
     from simswarm.runner.results.run import Run
     from simswarm.runner.results.schema import Spared
 
 SeedVerdicts: TypeAlias = "Mapping[int, Verdict]"
 """The verdict of each seed with which a scenario was run."""
+
+
+class SeedSummary(NamedTuple):
+    """The part of a run that the report needs if another seed's run is shown."""
+
+    seed: int
+    verdict: Verdict
+    expectations: Sequence[ExpectationResult]
+    coverage: FaultCoverage
+    failed_run: Run | None
+    """The whole run if it has failed, because it may then be the one that is shown."""
+
+
+def summarize_seed(run: Run) -> SeedSummary:
+    """Return the summary of a finished run."""
+    from simswarm.runner.results.coverage import measure_coverage
+
+    return SeedSummary(
+        seed=run.seed,
+        verdict=run.verdict,
+        expectations=run.expectations,
+        coverage=measure_coverage(run),
+        failed_run=run if run.verdict == "fail" else None,
+    )
+
+
+def estimate_percent(now: int, end: int, first_length: int) -> int:
+    """Return the percentage of a run that is done, assuming that it lasts as long as the first.
+
+    Args:
+        now: The simulated time in nanoseconds.
+        end: The time that the run will reach at least; 0 before t = 0.
+        first_length: The length of the first seed's run.
+    """
+    return 100 * now // max(end, first_length) if end else 0
 
 
 class SeedResult(NamedTuple):
@@ -36,7 +72,7 @@ class SeedTrial(NamedTuple):
     """The outcome of running a scenario with several seeds."""
 
     reported: Run
-    """The first run that has failed, or else that of the first seed."""
+    """The run of the lowest seed that has failed, or else that of the first seed."""
     verdicts: SeedVerdicts
     was_interrupted: bool
     worst: Mapping[int, SeedResult]

@@ -75,6 +75,7 @@ class Workers(Executor):
         # a pool forgets its processes and its thread during shutdown
         processes = dict(getattr(self._inner, "_processes", None) or {})
         thread = getattr(self._inner, "_executor_manager_thread", None)
+        results = getattr(self._inner, "_result_queue", None)
         # Killed workers fail all their jobs. In Python 3.11 a cancelled one among them
         # ends the pool's thread with a traceback, so that none is cancelled then.
         self._inner.shutdown(wait=wait, cancel_futures=cancel_futures and wait)
@@ -82,7 +83,10 @@ class Workers(Executor):
             for process in processes.values():
                 with contextlib.suppress(OSError, ValueError):
                     process.terminate()
-            if thread is not None:
+            if results is not None:
+                # If a worker was killed while sending a result, the thread would wait for the rest.
+                results._writer.close()
+            if thread is not None and thread.is_alive():
                 # the interpreter still uses it at exit
                 thread.join()
 
@@ -190,6 +194,13 @@ def open_workers(
 # ── this machine ─────────────────────────────────────────────────────────────────────────────
 
 
+def count_available_cores() -> int:
+    """Return the number of cores that this process may use, which `taskset` can restrict."""
+    if hasattr(os, "sched_getaffinity"):  # macOS and Windows lack it.
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
+
+
 def create_process_pool(
     count: int | None = None, *, fork: bool = False, imports_main: bool = True
 ) -> Workers:
@@ -201,7 +212,7 @@ def create_process_pool(
             The process must not have changed any state that affects a run.
         imports_main: Pass False to support scripts without `if __name__ == "__main__"`.
     """
-    cores = os.cpu_count() or 1
+    cores = count_available_cores()
     count = count or cores
     limit = max(64, 4 * cores)  # Each process takes about 100 MB.
     if count > limit:
@@ -211,10 +222,13 @@ def create_process_pool(
         )
     if fork and sys.platform == "linux" and threading.active_count() == 1:
         pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
-        pool.submit(
-            describe_version
-        )  # forks all workers now, before a progress bar starts its thread
-        return Workers(pool, count)
+        workers = Workers(pool, count)
+        try:
+            pool.submit(describe_version)  # Forks all workers now, before a progress bar's thread.
+        except BaseException:
+            workers.shutdown(wait=False)  # Python would wait at exit for those that have started.
+            raise
+        return workers
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.analysis.sweep.job"])

@@ -74,7 +74,7 @@ def test_a_shrunk_scenario_goes_to_stdout_and_fails_the_same_way_in_any_process(
 
 @pytest.mark.slow
 def test_a_run_that_passed_has_nothing_to_shrink(capsys):
-    assert run(["run", "late.yaml", "--set", "events.off.at=100s", "-q"]) == 0
+    assert run(["run", "late.yaml", "--set", "events.off.at=100s", "--seed", "1", "-q"]) == 0
     assert run(["shrink", "last"]) == 2
     assert "it passed" in capsys.readouterr().err
     assert run(["shrink", "nowhere.swrun"]) == 2

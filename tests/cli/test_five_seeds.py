@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import shlex
 import signal
 from pathlib import Path
@@ -35,6 +36,7 @@ UNLUCKY_SEED = 4
 @pytest.fixture(autouse=True)
 def scenario_files(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(seeds, "LONG_RUN_SECONDS", math.inf)  # also on a busy machine
     Path("lucky.yaml").write_text(LUCKY)
     Path("sound.yaml").write_text(SOUND)
 
@@ -63,11 +65,10 @@ def test_the_first_failing_run_is_reported_as_if_its_seed_had_been_chosen(cli):
     assert run_command(["replay", "last", "--verify"]) == 0
 
 
-def test_a_pass_counts_its_seeds_and_suggests_no_sweep(cli):
+def test_a_pass_counts_its_seeds(cli):
     code, report = cli("sound.yaml")
     assert code == 0
     assert "PASS  1 of 1 expectation passed with 5 seeds " in report.splitlines()[-1]
-    assert "sweep" not in report
     assert list_saved_seeds() == [1]
 
 
@@ -109,16 +110,6 @@ def test_a_saved_run_and_a_recording_keep_their_seed(cli):
     assert json.loads(cli("last", "--format", "json")[1])["passed_seeds"] == [1]
 
 
-def test_the_limit_of_steps_ends_the_seeds_early_and_suggests_a_sweep(cli, monkeypatch):
-    steps = sum(simswarm.run(SOUND, seed).result["events"] for seed in (1, 2))
-    monkeypatch.setattr(seeds, "STEP_LIMIT", steps)
-    report = cli("sound.yaml")[1]
-    assert "passed with 2 seeds " in report
-    assert "simswarm sweep sound.yaml --seeds 1..20" in report
-    monkeypatch.setattr(seeds, "STEP_LIMIT", steps + 1)
-    assert "passed with 3 seeds " in cli("sound.yaml")[1]
-
-
 def intercept(monkeypatch, method, seed, action):
     """Call `action` before a method of the runner that has a given seed."""
     original = getattr(ScenarioRunner, method)
@@ -134,9 +125,9 @@ def intercept(monkeypatch, method, seed, action):
 @pytest.mark.parametrize(
     ("method", "seed", "conclusion", "saved"),
     [
-        ("form", 3, "passed with 2 seeds ", 1),
-        ("play", 3, "passed with 2 seeds ", 1),
-        ("finish", 3, "passed with 3 seeds ", 1),
+        ("form", 3, "passed with 2 seeds (seeds 1 and 2) before Ctrl-C", 1),
+        ("play", 3, "passed with 2 seeds (seeds 1 and 2) before Ctrl-C", 1),
+        ("finish", 3, "passed with 3 seeds (seeds 1, 2 and 3) before Ctrl-C", 1),
         ("finish", UNLUCKY_SEED, f"failed with seed {UNLUCKY_SEED};", UNLUCKY_SEED),
     ],
 )
@@ -145,7 +136,6 @@ def test_ctrl_c_loses_no_finished_run(cli, monkeypatch, method, seed, conclusion
     code, report = cli("lucky.yaml")
     assert code == 130
     assert conclusion in report.splitlines()[-1]
-    assert "sweep" not in report
     assert list_saved_seeds() == [saved]
 
 

@@ -227,7 +227,7 @@ def test_absent_files_are_declared_as_the_stack_spells_them():
     web["deploy"] = {"replicas": 2}
     scenario = init_services({"web": web}, secrets={"key": {"file": "./key.txt"}})
     assert sorted(scenario.missing_files) == ["${DIR:-/srv}/web.env", "./key.txt"]
-    assert run(["run", str(SCENARIO)]) == 0
+    assert run(["run", str(SCENARIO), "--seed", "1"]) == 0
 
 
 def init_first_answer(name):

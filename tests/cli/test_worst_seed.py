@@ -82,10 +82,9 @@ def test_an_undecided_seed_is_never_the_worst(cli):
     assert result["expectations"][1]["worst"] == {"seed": 1, "measured": 0, "margin": 30}
 
 
-def test_a_failure_or_a_single_seed_has_no_worst_seed(cli, monkeypatch):
+def test_a_failure_or_a_single_seed_has_no_worst_seed(cli):
     assert '"worst"' not in cli(OUTAGE.replace("30s", "1s"), "--format", "json", code=1)
-    monkeypatch.setattr(seeds, "STEP_LIMIT", 1)
-    assert '"worst"' not in cli(OUTAGE, "--format", "json")
+    assert '"worst"' not in cli(OUTAGE, "--format", "json", "--seed", "1")
 
 
 @pytest.mark.parametrize(

@@ -276,3 +276,14 @@ def test_a_missing_dask_is_reported_with_a_hint(monkeypatch):
     monkeypatch.setitem(sys.modules, "distributed", None)
     with pytest.raises(FailedPrecondition, match=r"needs the extra \[cluster\]"):
         open_workers("dask", "tcp://127.0.0.1:8786", None)
+
+
+@pytest.mark.slow
+def test_a_pool_is_abandoned_while_its_workers_send_large_results():
+    pool = executor.create_process_pool(2, imports_main=False)
+    jobs = [pool.submit(bytes, 50_000_000) for _ in range(8)]
+    jobs[0].result()
+    ending = threading.Thread(target=pool.shutdown, kwargs={"wait": False}, daemon=True)
+    ending.start()
+    ending.join(60)
+    assert not ending.is_alive()

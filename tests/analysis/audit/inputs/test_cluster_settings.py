@@ -40,7 +40,7 @@ def test_run_init_and_audit_choose_the_same_nodes_and_say_so(capsys):
     )
     audit_input = read_audit_input([STACK], InputOptions())
     reports = [" ".join(map(str, audit_input.assumptions))]
-    assert run(["run", "bare.yaml", "-v"]) == 0
+    assert run(["run", "bare.yaml", "--seed", "1", "-v"]) == 0
     reports.append("".join(capsys.readouterr()))
     for report in reports:
         assert "cluster.workers=7" in report
