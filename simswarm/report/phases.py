@@ -12,17 +12,20 @@ MIN_SHARE = 0.05
 class Phase(IntEnum):
     """A kind of wait. While waits overlap, the time belongs to the lowest of their phases."""
 
+    NO_QUORUM = auto()
     ELECTION = auto()
     DETECTION = auto()
     PLACEMENT = auto()
     STOP = auto()
     RESTART_DELAY = auto()
+    DISPATCH = auto()
     PULL = auto()
     START = auto()
     HEALTH_CHECK = auto()
     UPDATE_DELAY = auto()
     UPDATE_MONITOR = auto()
     REGISTRATION = auto()
+    PAUSED = auto()
     OTHER = auto()
 
     @property

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import chdir, redirect_stderr, redirect_stdout
 from io import StringIO
-from itertools import groupby
+from itertools import groupby, pairwise
 from math import inf
 from pathlib import Path
 from random import Random
@@ -208,6 +208,14 @@ def check_phases(scenario: Document, run: Run, random: Random) -> Iterator[str]:
         total = time if result.kind in ("converged", "update") else 0
         if abs(sum(result.phases.values()) - total) > 1e-6 or 0 in result.phases.values():
             yield f"{result.name} took {total} s, but has the phases {result.phases}"
+        seconds = dict.fromkeys(result.phases, 0.0)
+        for phase, start, end in result.periods:
+            seconds[phase] += end - start
+        if any(abs(seconds[phase] - result.phases[phase]) > 1e-6 for phase in seconds):
+            yield f"{result.name} has the phases {result.phases}, but the periods {result.periods}"
+        for earlier, later in pairwise(result.periods):
+            if earlier[2] != later[1] or earlier[0] == later[0]:
+                yield f"{result.name} has the period {later} after {earlier}"
 
 
 LAWS = (check_longer_run, check_table, check_neutral_edit, check_commands, check_phases)

@@ -17,17 +17,20 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 STYLES = {
+    Phase.NO_QUORUM: ("#777777", "xx"),
     Phase.ELECTION: ("#0072B2", ""),
     Phase.DETECTION: ("#F5C766", ""),
     Phase.PLACEMENT: ("#CC79A7", "xxx"),
     Phase.STOP: ("#D55E00", "\\\\\\"),
     Phase.RESTART_DELAY: ("#2FB68F", "///"),
+    Phase.DISPATCH: ("#8C6D31", "**"),
     Phase.PULL: ("#56B4E9", "..."),
     Phase.START: ("#111111", ""),
     Phase.HEALTH_CHECK: ("#F0E442", "---"),
     Phase.UPDATE_DELAY: ("#B7A6E0", "|||"),
     Phase.UPDATE_MONITOR: ("#A6D8C0", "++"),
     Phase.REGISTRATION: ("#F2B8C6", "oo"),
+    Phase.PAUSED: ("#DDDDDD", "||"),
     Phase.OTHER: ("#FFFFFF", ""),
 }
 """The colour and the hatching of each phase. Those without hatching differ in lightness."""

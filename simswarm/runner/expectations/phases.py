@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import NamedTuple
 
 from simswarm.report.phases import Phase
@@ -94,11 +95,16 @@ class PhaseRecorder:
                 yield due, tuple(wait._replace(phase=Phase.UPDATE_MONITOR) for wait in waits)
 
     def add_phases(self, start: Instant | None, result: ExpectationResult) -> ExpectationResult:
-        """Return a result with its phases, in the order in which they began."""
+        """Return a result with its periods, and its phases in the order in which they began."""
         totals = Counter[str]()
-        for period in self.list_periods(start, result):
-            totals[period.phase.key] += period.duration
-        return replace(result, phases={key: total / SECOND for key, total in totals.items()})
+        periods = []
+        end = start or 0
+        for phase, group in groupby(self.list_periods(start, result), lambda period: period.phase):
+            begin, end = end, end + sum(period.duration for period in group)
+            totals[phase.key] += end - begin
+            periods.append((phase.key, begin / SECOND, end / SECOND))
+        phases = {key: total / SECOND for key, total in totals.items()}
+        return replace(result, phases=phases, periods=tuple(periods))
 
 
 def _summarize(waits: Iterable[Wait]) -> list[object]:
