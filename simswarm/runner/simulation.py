@@ -196,6 +196,7 @@ class Simulation:
         """Subscribe this simulation and its additional observers to what happens in the world."""
         self._commits.stream.add_committed_listener(self.on_committed)
         self.world.add_observer(self)
+        self.world.watch_engines(self._on_engine_step)
         if self.scenario.cluster.gossip and self._monitor is not None:
             gossip = GossipMonitor(self.uptime, self._world_time, self._on_violation)
             self._monitor.add_invariants(gossip.invariants)
@@ -334,6 +335,12 @@ class Simulation:
             observer.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
+
+    def _on_engine_step(self, task: str, step: str) -> None:
+        self.view.engine_steps[task] = step
+        self.view.pull_count += step == "pull"
+        if self._has_begun:
+            self.expectations.observe_waits(self._clock())
 
     def _on_patch_end(self, event: Event, now: Instant) -> None:
         self.timeline.on_patch_end(event, now)

@@ -12,7 +12,7 @@ the faults. What only a simulation can do is reached through `as_simulated` (`si
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, product
 from typing import NamedTuple, TypeVar
@@ -129,6 +129,13 @@ class World(ABC):
 
         A simulated world also reports the boots, steps and crashes of its nodes.
         """
+
+    def watch_engines(self, listener: Callable[[str, str], None]) -> None:
+        """Report a task's id and `pull` or `create` when that step begins, and "" when it ends.
+
+        Real engines report nothing.
+        """
+        return
 
     @abstractmethod
     def add_step(self, node: str, step: object) -> None:

@@ -47,6 +47,36 @@ def generate_recovery(random: Random) -> Document:
     }
 
 
+def generate_troubled_recovery(random: Random) -> Document:
+    """Return a recovery with packet loss, little room, or a further fault while it is under way."""
+    scenario = generate_recovery(random)
+    scenario["cluster"]["node"] = {"memory": "4g"}
+    scenario["images"]["web:2"] |= random.choice([{}, {}, {"create": "2s"}, {"pull": "missing"}])
+    for service in scenario["stack"]["services"].values():
+        deploy = service["deploy"]
+        deploy["update_config"]["failure_action"] = random.choice(["rollback", "pause"])
+        if random.random() < 0.6:
+            deploy["placement"] = {"constraints": ["node.role == worker"]}
+    web = scenario["stack"]["services"]["web"]["deploy"]
+    if "replicas" in web and random.random() < 0.5:  # A node has room for two tasks, or for three.
+        web["resources"] = {"reservations": {"memory": {3: "1500M", 5: "1200M"}[web["replicas"]]}}
+    events = scenario["events"]
+    lasting = {"for": f"{random.randint(3, 30)}s"}
+    second = {"after": f"it + {random.randint(0, 12_000)}ms", "may_fail": True}
+    faults = [
+        {"crash": "leader"},
+        {"crash": "leader", **lasting},
+        {"crash": "w2", **lasting},
+        {"crash": {"target": "m3", "lose": "disk"}},
+        {"pause": ["m2", "m3"], **lasting},
+        {"partition": [["m1", "w1"], ["m2", "w2"], ["m3"]], **lasting},
+    ]
+    events += [second | fault for fault in random.sample(faults, random.randint(0, 2))]
+    if loss := random.choice([0, 0, 10, 30]):
+        events.insert(0, {"at": "1s", "link": {"loss": f"{loss}%"}})
+    return scenario | {"until": "70s"}
+
+
 def _generate_service(name: str, random: Random) -> Document:
     deploy = {
         **random.choice([{"replicas": 3}, {"replicas": 5}, {"mode": "global"}]),

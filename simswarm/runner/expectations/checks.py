@@ -415,9 +415,13 @@ class UpdateStateChecker(EventuallyChecker):
         elif self._last_state:
             self._cleared = self._last_state, now
         self._last_state = state
+        self.observe_waits(now)
+        super().observe(now)
+
+    def observe_waits(self, now: Instant) -> None:
+        """Record what the update waits for, until it has reached the state."""
         if self.measured is None and self.start is not None and now >= self.start:
             self.phases.observe(now)
-        super().observe(now)
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Record the state that was found instead, and what the update is waiting for."""

@@ -20,6 +20,9 @@ from simswarm.runner.state.waits import Wait
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 
+_BEGIN_WITH_A_WRITE = Phase.STOP, Phase.START, Phase.REGISTRATION
+"""The phases in whose first moment the services still look stable, until that write commits."""
+
 
 class Period(NamedTuple):
     """A part of an expectation's time, with one wait for each service that was in its phase."""
@@ -67,7 +70,10 @@ class PhaseRecorder:
         task = waits[-1].task if waits else None
         container = None if task is None else view.find_container(task)
         is_healthy = None if container is None else container.healthy
-        return view.committed.revision, view.connectivity, is_healthy
+        step = None if task is None else view.engine_steps.get(task.id)
+        # The pull of any task ends the phases that rank after it.
+        pulls = view.pull_count if waits and waits[0].phase > Phase.PULL else None
+        return view.committed.revision, view.connectivity, is_healthy, step, pulls
 
     def list_periods(self, start: Instant | None, result: ExpectationResult) -> list[Period]:
         """Divide the time of a result, which began at `start`, into consecutive periods."""
@@ -77,10 +83,11 @@ class PhaseRecorder:
         periods = []
         phase = Phase.OTHER
         end = start + round(seconds * SECOND)
-        # Going backwards gives a stable period, which has no waits, the phase that interrupts it.
         for begin, waits in reversed([(start, ()), *self._list_changes()]):
             if waits:
                 phase = waits[0].phase
+            elif end - begin >= SECOND or phase not in _BEGIN_WITH_A_WRITE:
+                phase = Phase.OTHER  # The services were stable, but not for long enough.
             if begin < end:
                 periods.append(Period(phase, end - begin, waits))
                 end = begin
@@ -110,7 +117,7 @@ class PhaseRecorder:
 def _summarize(waits: Iterable[Wait]) -> list[object]:
     """Return the parts of some waits that matter for their phase and its remedy."""
     return [
-        (wait.phase, wait.service, wait.quirks, wait.monitored_from)
+        (wait.phase, wait.service, wait.quirks, wait.monitored_from, wait.step)
         + (() if wait.task is None else (wait.task.spec, wait.task.status.state))
         for wait in waits
     ]

@@ -30,6 +30,7 @@ from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Labels, label, replace
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
+from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.networks import OVERLAY, Attachment, VirtualAddress, extract_service_name
 from simswarm.swarm.model.objects import (
@@ -187,10 +188,31 @@ class NodeFacts:
     """A committed node object, with the tasks that are assigned to it."""
 
     node: Node
-    tasks: dict[str, None] = field(default_factory=dict)
-    """The ids of all the node's tasks, including terminated ones."""
+    tasks: dict[str, Task] = field(default_factory=dict)
+    """All the node's tasks, including terminated ones, by id."""
     occupied: int = 0
     """The number of the node's tasks that have not terminated."""
+    _usage: NodeInfo | None = None
+
+    @property
+    def usage(self) -> NodeInfo:
+        """What the node's tasks take up, as the scheduler counts it."""
+        if self._usage is None or self._usage.node is not self.node:
+            self._usage = NodeInfo(self.node, 0)
+            for task in self.tasks.values():
+                if TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING:
+                    self._usage.add(task)
+        return self._usage
+
+    def count_task(self, task: Task, sign: int) -> None:
+        """Add a task to the node (`sign` 1), or remove it (`sign` -1)."""
+        self._usage = None
+        if sign > 0:
+            self.tasks[task.id] = task
+        else:
+            self.tasks.pop(task.id, None)
+        if task.status.state <= TaskState.RUNNING:
+            self.occupied += sign
 
     @property
     def is_down(self) -> bool:
@@ -558,15 +580,8 @@ class CommittedState:
             self.nodes_without_address[network.spec.name] = facts.node.name
 
     def _update_node_counters(self, task: Task, sign: int) -> None:
-        node = self.nodes.get(task.node_id)
-        if node is None:
-            return
-        if sign > 0:
-            node.tasks[task.id] = None
-        else:
-            node.tasks.pop(task.id, None)
-        if task.status.state <= TaskState.RUNNING:
-            node.occupied += sign
+        if node := self.nodes.get(task.node_id):
+            node.count_task(task, sign)
 
     def _update_service_counters(self, facts: ServiceFacts, task: Task, sign: int) -> None:
         """Add a task to its service's counters (`sign` 1), or subtract it (`sign` -1)."""

@@ -27,7 +27,7 @@ def test_the_columns_add_up_and_the_figure_counts_the_runs_that_never_converged(
     table = simswarm.sweep(SCENARIO, seeds=1, grid=grid, measure=["term", "converged"], jobs=1)
     totals = sum(table[column] for column in table.columns if ".phase." in column)
     assert totals.tolist() == pytest.approx([table["converged"][0], 50])
-    assert table["converged.phase.election"].tolist() == [0, 50]
+    assert table["converged.phase.no_quorum"].tolist() == [0, 50]
     assert "converged.phase.update_delay" not in table
     (axes,) = table.plot(kind="phases").figure.axes
     assert axes.texts[1].get_text() == "> 50 s: 1 of 1 run\nnever converged"

@@ -109,6 +109,55 @@ def test_a_task_without_a_node_gets_the_reason_of_the_scheduler():
     assert "no suitable node" in find_hint(result)
 
 
+def test_a_slow_creation_is_not_a_pull_and_is_named():
+    result = run("scale: {web: 2}", {'images["web:1"].create': "30s"}, deploy="replicas: 1")
+    phases = result.expectations[0].phases
+    assert (phases["pull"], phases["start"]) == pytest.approx((2, 30.5), abs=0.2)
+    assert '`images["web:1"].create` (now 30s)' in find_hint(result)
+
+
+def test_a_late_report_is_not_a_pull():
+    link = {"from": "w1", "to": "m1", "oneway": True, "latency": "3s"}
+    events = [{"at": "0s", "link": link}, {"id": "it", "at": "1s", "scale": {"web": 1}}]
+    result = run(CRASH, {"events": events}, within=4, deploy=f"replicas: 0, {ON_WORKERS}")
+    (converged,) = result.expectations
+    assert converged.phases["pull"] == pytest.approx(2)
+    assert converged.message.endswith("(the node's next report hasn't arrived)")
+    assert find_hint(result) is None
+
+
+def test_a_locked_manager_is_no_quorum():
+    events = [
+        {"at": "0s", "docker": "swarm update --autolock"},
+        {"id": "it", "at": "1s", "crash": "m1", "for": "1s"},
+    ]
+    result = run(CRASH, {"events": events}, until=30)
+    assert list(result.expectations[0].phases) == ["no_quorum"]
+    assert find_hint(result) is None
+
+
+@pytest.mark.parametrize(("memory", "phase"), [("1g", "registration"), ("9g", "placement")])
+def test_a_task_waits_for_a_node_to_register_only_if_it_has_room(memory, phase):
+    events = [
+        {"at": "0s", "crash": "w1", "for": "20s"},
+        {"at": "19s", "scale": {"web": 1}},
+        {"at": "20s", "link": {"from": "w1", "to": "m1", "latency": "1s"}},
+        {"id": "it", "at": "25.5s", "docker": "node ls"},
+    ]
+    deploy = f"replicas: 0, {ON_WORKERS}, resources: {{reservations: {{memory: {memory}}}}}"
+    result = run(CRASH, {"events": events}, within=1, deploy=deploy, until=35)
+    first, start, end = result.expectations[0].periods[0]
+    assert (first, end - start > 0.5) == (phase, True)
+    assert ("Add a suitable node" in (find_hint(result) or "")) == (phase == "placement")
+
+
+def test_the_moment_after_an_election_is_not_called_a_convergence():
+    event = "partition: [[m1], [m2, m3, w1]]"
+    (converged,) = run(event, deploy="replicas: 4", managers=3).expectations
+    assert converged.verdict == "fail"
+    assert "first converged" not in converged.message
+
+
 def test_the_timers_of_an_updater_that_cannot_be_inspected_are_other(monkeypatch):
     monkeypatch.setattr(ClusterView, "find_simulated_node", lambda self, name: None)
     phases = run(RELEASE, CHECK).expectations[0].phases

@@ -141,7 +141,9 @@ def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
             return _lower("restart_policy.delay", restart_delay(task), "crash loops get faster")
         case Phase.STOP:
             return _shorten_stop(service, task, run)
-        case Phase.PULL if not task.volumes:
+        case Phase.PULL | Phase.START if wait.step:
+            return _shorten_image_time(task, wait.step, run)
+        case Phase.PULL if not task.volumes:  # A real node reports both steps as one.
             step = max("pull", "create", key=lambda step: _estimate_time(task, step, run))
             return _shorten_image_time(task, step, run)
         case Phase.HEALTH_CHECK:
