@@ -24,8 +24,6 @@ class Axis(NamedTuple):
     limit: float | None = None
     symbol: str = ""
     """`s` or `%`; empty for a count."""
-    short_title: str | None = None
-    """A title for small axes, if `title` is too long for them."""
     qualifier: str = ""
     """A word that says what a value means where there is no title, such as `failed`."""
 
@@ -81,13 +79,24 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
             return Axis("changes of leader", check.leader_changes, qualifier="changes")
         case expect.Running() | expect.Spread() | expect.Placement() if must_stay_in_bounds(check):
             return Axis(f"tasks in '{measure}' at the worst moment")
-        case expect.Converged():
-            return Axis("convergence time (s)", seconds(check.within), "s")
         case expect.DeadlineExpectation() | expect.Eventually():
-            title = f"seconds until '{measure}' holds"
-            return Axis(title, seconds(check.within), "s", f"{measure} (seconds)")
+            return Axis(f"{_name_time(check, measure)} (s)", seconds(check.within), "s")
         case _:
             return Axis(measure)
+
+
+def _name_time(check: expect.DeadlineExpectation | expect.Eventually, measure: str) -> str:
+    match check:
+        case expect.Converged():
+            return "convergence time"
+        case expect.LeaderElected():
+            return "election time"
+        case expect.UpdateReaches(state="completed"):
+            return "update time"
+        case expect.UpdateReaches():
+            return f"time until {check.state.replace('_', ' ')}"
+        case _:
+            return f"time until '{measure}' holds"
 
 
 def _build_availability_axis(check: expect.Availability) -> Axis:
@@ -98,18 +107,18 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
     """
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
-        title = f"p{percent} of latencies in seconds"
+        title = f"p{percent} latency (s)"
         return Axis(title, seconds(limit), "s", qualifier=f"p{percent} latency")
     if isinstance(check.failed_requests, Portion):
         share = check.failed_requests.millionths / 1e4
-        return Axis("failed requests in %", share, "%", qualifier="failed")
+        return Axis("failed requests (%)", share, "%", qualifier="failed")
     if check.failed_requests is not None:
         return Axis("failed requests", check.failed_requests, qualifier="failed")
     if check.broken_connections is not None:
         return Axis("broken connections", check.broken_connections, qualifier="broken")
     if isinstance(check.min, Portion):
         share = check.min.millionths / 1e4
-        return Axis("lowest share of running tasks in %", share, "%", qualifier="healthy")
+        return Axis("lowest share of running tasks (%)", share, "%", qualifier="healthy")
     if check.min is not None:
         return Axis("lowest number of running tasks", check.min, qualifier="healthy")
-    return Axis("longest downtime in seconds", seconds(check.max_downtime), "s", qualifier="down")
+    return Axis("longest downtime (s)", seconds(check.max_downtime), "s", qualifier="down")

@@ -16,6 +16,7 @@ from textwrap import wrap
 
 from simswarm.analysis.sweep.checks import CheckResult
 from simswarm.analysis.sweep.job import COUNTS
+from simswarm.analysis.sweep.labels import shorten_path
 from simswarm.analysis.sweep.sweep import CellSummary
 from simswarm.report.pipeline import CiOutcome, Status
 from simswarm.report.plots.sample import Sample, build_censoring_notes, format_bound
@@ -40,7 +41,10 @@ def format_table(summaries: Sequence[CellSummary], width: int) -> list[str]:
     """
     paths = [path for path, _ in summaries[0].cell.values]
     keys = [
-        [_shorten_path(path, paths), *(dict(summary.cell.values)[path] for summary in summaries)]
+        [
+            shorten_path(path, paths, MAX_PATH_WIDTH),
+            *(dict(summary.cell.values)[path] for summary in summaries),
+        ]
         for path in paths
     ]
     has_several_seeds = any(summary.runs > 1 for summary in summaries)
@@ -115,17 +119,6 @@ def format_notes(summaries: Sequence[CellSummary]) -> Iterator[str]:
 
 
 # ── entries ──────────────────────────────────────────────────────────────────────────────────
-
-
-def _shorten_path(path: str, paths: Sequence[str]) -> str:
-    """Drop the first keys of a long grid path, as long as the rest is unambiguous."""
-    others = [f".{other}" for other in paths if other != path]
-    while len(path) > MAX_PATH_WIDTH:
-        rest = path.partition(".")[2]
-        if not rest or any(other.endswith(f".{rest}") for other in others):
-            break
-        path = rest
-    return path
 
 
 def _format_pass_count(summary: CellSummary) -> str:

@@ -16,7 +16,7 @@ from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
 
 from simswarm.report.plots.canvas import Canvas, measure_text
-from simswarm.report.plots.figure import Cell, Drawing
+from simswarm.report.plots.figure import Cell, Drawing, LineStyles
 from simswarm.report.plots.sample import (
     ALL_RUNS,
     Limit,
@@ -35,6 +35,8 @@ Curve = Mapping[str, Sample]
 COUNTS = ("sample", "value", "runs", "censored", "partial", "unmeasured")
 QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
 LEGEND_TITLE = "point: median · bar: its 95 % interval · shaded: 10 to 90 % of runs"
+MARKERS = {"-": "o", "--": "s", "-.": "^", ":": "D"}
+"""The marker for each dash pattern, which keeps curves of one colour apart where no line is."""
 RANGE_MARK_WIDTH = 14
 """The width of the mark that replaces the band at an isolated value, in points."""
 MIN_RUNS_FOR_INTERVAL = 6
@@ -62,6 +64,7 @@ def plot_percentile_band(
     limits: Sequence[Limit] = (),
     *,
     is_categorical: bool = False,
+    styles: LineStyles | None = None,
     notes: Sequence[str] = (),
     ax: Axes | None = None,
 ) -> Drawing:
@@ -74,6 +77,7 @@ def plot_percentile_band(
         curves: Maps each legend label to its data.
         limits: Values to mark with horizontal lines.
         is_categorical: If True, the values are not joined, even if they are numbers.
+        styles: The styles of the curves. By default, each has its own colour.
         notes: Lines to add to the legend.
         ax: The axes to draw on, instead of a new figure.
     """
@@ -95,10 +99,11 @@ def plot_percentile_band(
     note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
-        colour, dash = canvas.choose_line_style(number)
+        colour, dash = canvas.choose_line_style(*(styles[name] if styles else (number, number)))
+        line = (colour, "none" if scale is None else dash, MARKERS[dash] if styles else "o")
         _draw_ranges(axes, colour, points, is_ordered=scale is not None)
-        _draw_medians(axes, name, (colour, "none" if scale is None else dash), points, top)
-        if canvas.is_own_figure:
+        _draw_medians(axes, name, line, points, top)
+        if canvas.is_own_figure and not styles:  # Only its colour ties a note to a curve.
             for notes_on_line in _arrange_notes(points, places):
                 _annotate_unknown_runs(axes, colour, notes_on_line, note_lines)
                 note_lines += 1
@@ -203,15 +208,15 @@ def _draw_ranges(
 
 
 def _draw_medians(
-    axes: Axes, name: str, style: tuple[str, str], points: Mapping[float, Sample], top: float
+    axes: Axes, name: str, style: tuple[str, str, str], points: Mapping[float, Sample], top: float
 ) -> None:
-    colour, dash = style
+    colour, dash, marker = style
     axes.plot(
         list(points),
         _compute_quantiles(points, 0.5),
         color=colour,
         linestyle=dash,
-        marker="o",
+        marker=marker,
         label=None if name == ALL_RUNS else name,
     )
     for position, sample in points.items():

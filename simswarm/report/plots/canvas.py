@@ -47,6 +47,7 @@ class Canvas:
         self.panels = self.figure.axes if ax is None else [ax]
         self.notes: list[str] = []
         """The lines of explanation that the legend begins with, the most important first."""
+        self._cycle_colours: dict[int, str] = {}
 
     @property
     def width(self) -> float:
@@ -57,17 +58,19 @@ class Canvas:
         """Return `points` for a new figure, and None (the caller's font size) otherwise."""
         return points if self.is_own_figure else None
 
-    def choose_line_style(self, number: int) -> tuple[str, str]:
-        """Return the colour and dash pattern of the n-th line; call this once for each line."""
+    def choose_line_style(self, number: int, dashes: int | None = None) -> tuple[str, str]:
+        """Return the n-th colour, and the n-th dash pattern unless `dashes` selects another."""
         from matplotlib.colors import to_hex
 
         colour, dash = get_line_style(number)
-        if not self.is_own_figure:
+        if dashes is not None:
+            _, dash = get_line_style(dashes)
+        if not self.is_own_figure and number not in self._cycle_colours:
             # Matplotlib has no public way to take the next colour of a cycle, except to draw.
             (line,) = self.axes.plot([], [])
-            colour = to_hex(line.get_color())
+            self._cycle_colours[number] = to_hex(line.get_color())
             line.remove()
-        return colour, dash
+        return self._cycle_colours.get(number, colour), dash
 
     def grow(self, inches: float) -> None:
         """Make a new figure taller. The caller's figure keeps its size."""
@@ -97,13 +100,20 @@ class Canvas:
                 bbox_to_anchor=(1, 1),
             )
 
-    def add_bottom_legend(self, columns: int = 1) -> None:
-        """Put a legend with the notes below a new figure, and make the figure taller to fit."""
+    def add_bottom_legend(self, columns: int | None = None) -> None:
+        """Put a legend with the notes below a new figure, and make the figure taller to fit.
+
+        Without `columns`, the entries are curves, which get two columns if they are many and short.
+        """
         if not self.is_own_figure:
             return
         handles, labels = self.axes.get_legend_handles_labels()
         entries = [wrap(label, LABEL_WIDTH, break_on_hyphens=False) for label in labels]
         notes = [line for note in self.notes for line in wrap(note, LABEL_WIDTH, max_lines=4)]
+        handle_length = 4 if columns is None else 2  # Dash patterns need room to differ.
+        if columns is None:
+            is_short = all(len(label) <= 0.45 * LABEL_WIDTH for label in labels)
+            columns = 2 if is_short and len(labels) > 4 else 1
         legend = self.figure.legend(
             handles,
             ["\n".join(lines) for lines in entries],
@@ -113,6 +123,7 @@ class Canvas:
             frameon=False,
             fontsize=9,
             ncols=columns,
+            handlelength=handle_length,
             loc="outside lower left",
         )
         legend.get_title().set_parse_math(False)

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
 DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
+LineStyles = Mapping[str, tuple[int, int]]
+"""Maps the label of each curve to the number of its colour, and that of its dash pattern."""
 _METADATA: dict[str, dict[str, None]] = {
     ".pdf": {"CreationDate": None, "Creator": None, "Producer": None},
     ".png": {"Software": None},

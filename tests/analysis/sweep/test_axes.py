@@ -46,10 +46,19 @@ def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
     assert run(["plot", str(next(tmp_path.rglob("runs.csv")).parent), "--out", "up"]) == 0
     figure = (tmp_path / "up.svg").read_text()
     assert "limit 5 s" in figure
-    assert "seconds until 'up' holds" in figure
+    assert "time until 'up' holds (s)" in figure
     assert "limits: up" in figure
 
 
-def test_the_axis_of_converged_is_the_convergence_time():
-    scenario = simswarm.load_scenario(find_scenario("leader-crash"))
-    assert build_axis(scenario, "converged").title == "convergence time (s)"
+@pytest.mark.parametrize(
+    ("expectation", "title"),
+    [
+        ("converged: {}", "convergence time (s)"),
+        ("leader_elected: {}", "election time (s)"),
+        ("update: {service: web, state: completed}", "update time (s)"),
+        ("update: {service: web, state: rollback_completed}", "time until rollback completed (s)"),
+    ],
+)
+def test_the_axis_of_a_time_names_the_quantity_and_its_unit(expectation, title):
+    text = SCENARIO.replace("running: {service: web, exactly: 1, within: 5s}", expectation)
+    assert build_axis(simswarm.load_scenario(text), "up").title == title

@@ -133,4 +133,4 @@ def test_a_bug_in_simswarm_is_no_passed_test_case(monkeypatch, expectations):
 def test_a_printed_table_says_what_a_percentage_means():
     scenario = SMALL | {"expect": [AVAILABLE]}
     text = repr(simswarm.sweep(scenario, seeds=1, measure=["availability"]))
-    assert "p99 50.00%  [lowest share of running tasks in %]" in text
+    assert "p99 50.00%  [lowest share of running tasks (%)]" in text

@@ -48,6 +48,15 @@ def test_a_failed_run_opens_at_the_line_of_its_failure():
     assert told == [data["opening"]] == [1500]
 
 
+@pytest.mark.slow
+def test_a_window_opens_at_its_start_unless_a_time_is_given():
+    for window in ("0s..500ms", "0s..3s"):  # The run fails at 1 s.
+        _, data = view(f"tiny.yaml --raft --between {window}")
+        assert data["opening"] == data["first"]
+    _, data = view("tiny.yaml --raft --between 0s..3s --at 2s")
+    assert data["opening"] > data["first"]
+
+
 def test_a_page_starts_with_the_verdict_and_a_command_that_repeats_the_run():
     text, data = view("tiny.yaml --seed 4 --set cluster.workers=1")
     assert re.search("FAIL</b> at once.*Repeat.*Not modelled", text)
