@@ -1,9 +1,11 @@
-"""Names the phases of a convergence time, and formats them for reports."""
+"""Names the phases of a convergence time, and prepares them for reports."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import IntEnum, auto
+from itertools import pairwise
+from typing import Any, NamedTuple
 
 MIN_SHARE = 0.05
 """The share of the total time below which a report merges phases."""
@@ -37,6 +39,35 @@ class Phase(IntEnum):
     def label(self) -> str:
         """The name in text, such as `restart delay`."""
         return self.key.replace("_", " ")
+
+
+class PhaseSpan(NamedTuple):
+    """A period in which Swarm waited for one thing, in seconds on the run's time axis."""
+
+    phase: Phase
+    start: float
+    end: float
+
+
+def merge_periods(expectations: Iterable[Mapping[str, Any]]) -> list[PhaseSpan]:
+    """Return the periods of a result's expectations in order; an overlap gets its lowest phase."""
+    spans = [
+        PhaseSpan(Phase[key.upper()], start, end)
+        for expectation in expectations
+        for key, start, end in expectation.get("periods", ())
+    ]
+    bounds = sorted({t for span in spans for t in (span.start, span.end)})
+    positions = {t: position for position, t in enumerate(bounds)}
+    phases: dict[float, Phase] = {}
+    for span in sorted(spans, reverse=True):  # Lower phases overwrite higher ones.
+        phases |= dict.fromkeys(bounds[positions[span.start] : positions[span.end]], span.phase)
+    merged: list[PhaseSpan] = []
+    for start, end in pairwise(bounds):
+        if merged and merged[-1].end == start and merged[-1].phase is phases.get(start):
+            merged[-1] = merged[-1]._replace(end=end)
+        elif start in phases:
+            merged.append(PhaseSpan(phases[start], start, end))
+    return merged
 
 
 def format_phases(phases: Mapping[str, float], verdict: str | None = None) -> str | None:

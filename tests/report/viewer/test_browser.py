@@ -81,6 +81,14 @@ events:
   - {at: 10s, partition: [[m1, w1], [m2, m3, w2]], for: 30s}
   - {at: 30s, crash: w2}
 """
+RECOVERY = """\
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+events: [{id: it, at: 5s, crash: w1}]
+expect: [{converged: {after: it}}]
+"""
 HOST_SCRIPT = """
 const clicks = [];
 const view = new RunView({
@@ -403,6 +411,30 @@ def test_predicting_hides_later_faults_and_the_end_of_a_fault(visit, split):
     tab = visit(split.view(), "#t=20&predict")
     assert tab.get_attribute(".faults .span", "title").endswith("(from 10.0 s)")
     assert tab.locator(".faults .span").count() == 1
+
+
+def list_periods(tab):
+    return [bar.get_attribute("title") for bar in tab.locator(".lane .phase").all()]
+
+
+def test_predicting_shows_a_phase_only_up_to_the_selected_time(visit):
+    run = simswarm.run(RECOVERY)
+    whole = list_periods(visit(run.view()))
+    assert f"detection {run.expectations[0].phases['detection']:.1f} s from 5.0 s" in whole
+    assert any(title.startswith("restart delay 5.0 s") for title in whole)
+    assert list_periods(visit(run.view(run))) == 2 * whole
+    assert list_periods(visit(run.view(), "#t=8&predict")) == ["detection 3.0 s from 5.0 s"]
+    assert "waits for" not in visit(run.view(), "#t=4&predict").inner_text("footer")
+
+
+def test_predicting_hides_the_phase_that_will_interrupt_a_convergence(visit):
+    text = RECOVERY.replace("{id: it, at: 5s,", "{id: it, at: 2s, scale: {web: 2}}, {at: 5s,")
+    run = simswarm.run(text)
+    assert re.fullmatch(
+        r"detection .* from 2\.\d s",
+        "".join(title for title in list_periods(visit(run.view())) if "detection" in title),
+    )
+    assert "detection" not in "".join(list_periods(visit(run.view(), "#t=4&predict")))
 
 
 def test_the_offered_command_crashes_the_selected_node_at_the_selected_time(visit, split):
