@@ -255,7 +255,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
             records = _rerun_with_gossip(opened, end)
         try:
             if kind == "phases":
-                return plot_run_phases(opened.result["expectations"])
+                return plot_run_phases(opened.result["expectations"], records, end)
             if seconds is None:
                 return PLOTS[kind](records, end)
             return PLOTS[kind](records, end, at=seconds)

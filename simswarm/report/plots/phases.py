@@ -1,4 +1,4 @@
-"""Plots the phases of convergence times as stacked bars."""
+"""Plots the phases of convergence times: on one run's time axis, or as a sweep's stacked bars."""
 
 from __future__ import annotations
 
@@ -6,34 +6,38 @@ from collections.abc import Iterable, Mapping, Sequence
 from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from simswarm.report.phases import Phase
+from simswarm.report.phases import Phase, merge_periods
 from simswarm.report.plots.canvas import Canvas
-from simswarm.report.plots.figure import Drawing
+from simswarm.report.plots.figure import Cell, Drawing
 from simswarm.report.plots.sample import Limit, draw_limits, format_bound
+from simswarm.report.plots.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 STYLES = {
-    Phase.NO_QUORUM: ("#777777", "xx"),
+    Phase.NO_QUORUM: ("#999999", ""),
     Phase.ELECTION: ("#0072B2", ""),
     Phase.DETECTION: ("#F5C766", ""),
     Phase.PLACEMENT: ("#CC79A7", "xxx"),
     Phase.STOP: ("#D55E00", "\\\\\\"),
     Phase.RESTART_DELAY: ("#2FB68F", "///"),
-    Phase.DISPATCH: ("#8C6D31", "**"),
+    Phase.DISPATCH: ("#C49A6C", "//.."),
     Phase.PULL: ("#56B4E9", "..."),
     Phase.START: ("#111111", ""),
     Phase.HEALTH_CHECK: ("#F0E442", "---"),
     Phase.UPDATE_DELAY: ("#B7A6E0", "|||"),
     Phase.UPDATE_MONITOR: ("#A6D8C0", "++"),
     Phase.REGISTRATION: ("#F2B8C6", "oo"),
-    Phase.PAUSED: ("#DDDDDD", "||"),
+    Phase.PAUSED: ("#E8E8E8", "xx"),
     Phase.OTHER: ("#FFFFFF", ""),
 }
 """The colour and the hatching of each phase. Those without hatching differ in lightness."""
+MIN_SECONDS = 0.05
+"""A phase with less time in a run would read `0.0 s`, and gets no row."""
 
 
 class Bar(NamedTuple):
@@ -45,16 +49,55 @@ class Bar(NamedTuple):
     unconverged: int
 
 
-def plot_run_phases(expectations: Iterable[Mapping[str, Any]], ax: Axes | None = None) -> Drawing:
-    """Draw a bar for each expectation of a result that has phases; raise InvalidSpec if none."""
-    bars = [
-        Bar(entry["name"], entry["phases"], 1, int(entry["measured"] is None))
-        for entry in expectations
-        if entry.get("phases")
-    ]
-    if not bars:
+def plot_run_phases(
+    expectations: Sequence[Mapping[str, Any]],
+    records: Iterable[TraceRecord],
+    end: float,
+    ax: Axes | None = None,
+) -> Drawing:
+    """Draw a row for each phase on the run's time axis, with the run's events and faults.
+
+    Raises:
+        InvalidSpec: The result's expectations have no periods.
+    """
+    spans = merge_periods(expectations)
+    if not spans and any(entry.get("phases") for entry in expectations):
+        raise InvalidSpec(
+            "this run was saved without the times of its phases; "
+            "run its scenario again with the same seed, and plot the new run"
+        )
+    if not spans:
         raise InvalidSpec("this run has no phases: no `converged` or `update` measured any time")
-    return plot_phases("Phases", "seconds", bars, ax=ax)
+    totals: dict[Phase, float] = {}
+    for span in spans:
+        totals[span.phase] = totals.get(span.phase, 0.0) + span.end - span.start
+    phases = [phase for phase, total in totals.items() if total >= MIN_SECONDS] or list(totals)
+    canvas = Canvas("What Swarm waited for", ax, height=1.2 + 0.3 * len(phases))
+    mark_events(canvas, records, end)
+    for position, phase in enumerate(phases):
+        bars = [(span.start, span.end - span.start) for span in spans if span.phase is phase]
+        canvas.axes.broken_barh(bars, (position - 0.35, 0.7), **_get_style(phase))
+    unfinished = {
+        entry["periods"][-1][0]
+        for entry in expectations
+        if entry.get("periods") and entry["measured"] is None
+    }
+    labels = [
+        f"{phase.label} {totals[phase]:.1f} s"
+        + ("\n(unfinished)" if phase.key in unfinished else "")
+        for phase in phases
+    ]
+    canvas.axes.set_yticks(range(len(phases)), labels, size=canvas.get_font_size(9))
+    canvas.axes.set_ylim(len(phases) - 0.5, -0.5)
+    rows: list[dict[str, Cell]] = [
+        {"phase": span.phase.key, "start": span.start, "end": span.end} for span in spans
+    ]
+    return canvas.finish(("phase", "start", "end"), rows)
+
+
+def _get_style(phase: Phase) -> dict[str, Any]:
+    colour, hatch = STYLES[phase]
+    return {"facecolor": colour, "hatch": hatch, "edgecolor": "#333333", "lw": 0.5}
 
 
 def plot_phases(
@@ -77,10 +120,8 @@ def plot_phases(
     ends = [0.0] * len(bars)
     for phase in phases:
         widths = [bar.phases.get(phase.key, 0.0) for bar in bars]
-        colour, hatch = STYLES[phase]
         if max(widths) >= longest / 500:  # The legend lists only what can be seen.
-            style: Any = {"color": colour, "hatch": hatch, "edgecolor": "#333333", "lw": 0.5}
-            axes.barh(positions, widths, 0.65, ends, label=phase.label, **style)
+            axes.barh(positions, widths, 0.65, ends, label=phase.label, **_get_style(phase))
         ends = [end + width for end, width in zip(ends, widths, strict=True)]
     size = canvas.get_font_size(9)
     backdrop = {"color": axes.get_facecolor(), "pad": 0}  # hides the limit's line

@@ -288,10 +288,10 @@ class Run:
         """
         from simswarm.report.plots.phases import plot_run_phases
 
+        end = self.result["simulated_seconds"]
         if kind == "phases":
-            drawing = plot_run_phases(self.result["expectations"], ax)
+            drawing = plot_run_phases(self.result["expectations"], self._records, end, ax)
         else:
-            end = self.result["simulated_seconds"]
             drawing = self.trace.plot(kind, end, self.scenario.cluster, ax=ax)
         return replace(drawing, input_files=self.scenario.origin.input_files)
 

@@ -35,11 +35,10 @@ def test_the_columns_add_up_and_the_figure_counts_the_runs_that_never_converged(
         table.plot("term", kind="phases")
 
 
-@pytest.mark.parametrize("command", ["run --seed 1", "sweep --seeds 1..2 -j 1"])
-def test_the_command_plots_the_phases_of_the_latest_run_or_sweep(command, tmp_path, monkeypatch):
+def test_the_command_plots_the_phases_of_the_latest_sweep(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("it.yaml").write_text(SCENARIO)
-    assert run([*command.split(), "it.yaml"]) == 0
+    assert run(["sweep", "--seeds", "1..2", "-j", "1", "it.yaml"]) == 0
     assert run(["plot", "last", "--kind", "phases", "--out", "it.csv"]) == 0
     (row,) = read_csv(Path("it.csv"))
     assert float(row["restart_delay"]) == pytest.approx(5, abs=0.05)
