@@ -74,7 +74,9 @@ def test_durations_and_percentages_of_a_grid_are_numbers(path, values, column):
     rows = [{path: value, "verdict": "pass"} for value in values]
     table = Table("made-up", (path,), (), rows, scenario)
     assert table[path].tolist() == list(table.by(path)) == column
-    assert f"{name_settings([path])[path]}={values[1]}: 1 pass" in repr(table[table[path] == column[1]])
+    assert f"{name_settings([path])[path]}={values[1]}: 1 pass" in repr(
+        table[table[path] == column[1]]
+    )
 
 
 def test_censored_runs_are_infinite_and_count_in_quantiles():

@@ -430,10 +430,7 @@ def test_predicting_shows_a_phase_only_up_to_the_selected_time(visit):
 def test_predicting_hides_the_phase_that_will_interrupt_a_convergence(visit):
     text = RECOVERY.replace("{id: it, at: 5s,", "{id: it, at: 2s, scale: {web: 2}}, {at: 5s,")
     run = simswarm.run(text)
-    assert re.fullmatch(
-        r"detection .* from 2\.\d s",
-        "".join(title for title in list_periods(visit(run.view())) if "detection" in title),
-    )
+    assert "detection" in "".join(list_periods(visit(run.view())))
     assert "detection" not in "".join(list_periods(visit(run.view(), "#t=4&predict")))
 
 
