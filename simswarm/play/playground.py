@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Protocol, Self
 
 from simswarm.play.layer_histories import LayerHistories
+from simswarm.play.phase_history import PhaseHistory
 from simswarm.play.shell import MemoryFiles
 from simswarm.runner.options import RunOptions
 from simswarm.runner.run_length import require_end_within_limit
@@ -129,8 +130,8 @@ def load_start_scenario(
 class Playground:
     """A simulated cluster that several prompts control. Use it as an async context manager.
 
-    `session`, `engines` and `layers` are replaced by `rewind` and `restart`, so don't keep them
-    across commands.
+    `session`, `engines`, `layers` and `phases` are replaced by `rewind` and `restart`, so don't
+    keep them across commands.
     """
 
     def __init__(
@@ -146,6 +147,7 @@ class Playground:
         self._start_time = scenario.until or 0
         self.layers = LayerHistories()
         self.engines = Engines(Session(scenario, speed, self.layers.attach))
+        self.phases = PhaseHistory(self.session.runner.simulation)
         self.files = files or _create_native_files()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
         self.differs_from_recording = False
@@ -268,6 +270,7 @@ class Playground:
         """Replay a scenario up to `end`, and switch to it. A cancellation keeps the old session."""
         layers = LayerHistories()
         engines = Engines(Session(scenario, self.session.speed, layers.attach), state)
+        phases = PhaseHistory(engines.session.runner.simulation)
         await self._stop_clock()
         try:
             await self._replay(engines.session, end)
@@ -278,6 +281,7 @@ class Playground:
             self._last_pause = (0, None)
             self.engines, engines = engines, self.engines
             self.layers = layers
+            self.phases = phases
             self.generation += 1
             self.replaced_at = end
             self._release_ports()

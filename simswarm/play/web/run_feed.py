@@ -6,8 +6,10 @@ import json
 import time
 from collections.abc import Callable
 
+from simswarm.play.phase_history import PhaseHistory
 from simswarm.play.web.network_history import NetworkHistory
 from simswarm.report.viewer import RunDataBuilder
+from simswarm.report.viewer.tracks import to_milliseconds
 from simswarm.serve.session import Session
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -33,24 +35,24 @@ class RunFeed:
         self._built_until: Instant = 0
         self._next_build = 0.0
 
-    def refresh(self, session: Session) -> None:
+    def refresh(self, session: Session, phases: PhaseHistory) -> None:
         """Rebuild the data if it is out of date, unless the builds have used up their share."""
         if self._source is None or self._source[0] is not session:
             # Reading a whole trace after a rewind is slow, but must not delay the next builds.
             self._source = session, RunDataBuilder(session.runner.scenario, _is_narrated)
             self._network = NetworkHistory(has_gossip=session.runner.scenario.cluster.gossip)
-            self._build(*self._source)
+            self._build(*self._source, phases)
             return
         builder = self._source[1]
         start = self._read_clock()
         has_grown = len(session.world.trace) > builder.record_count
         is_outdated = has_grown or session.now >= self._built_until + IDLE_PERIOD
         if is_outdated and start >= self._next_build:
-            self._build(session, builder)
+            self._build(session, builder, phases)
             cost = self._read_clock() - start
             self._next_build = max(self._next_build, start - CREDIT_SECONDS) + cost / MAX_TIME_SHARE
 
-    def _build(self, session: Session, builder: RunDataBuilder) -> None:
+    def _build(self, session: Session, builder: RunDataBuilder, phases: PhaseHistory) -> None:
         records = session.world.trace[builder.record_count :]
         builder.add(records)
         for record in records:
@@ -58,6 +60,10 @@ class RunFeed:
         self._built_until = session.now
         # The page sets `end` from the clock, so that the passing of time alone is not a change.
         run = builder.build(session.now) | self._network.build() | {"end": None}
+        run["phases"] = [
+            (to_milliseconds(start), None if end is None else to_milliseconds(end), phase.label)
+            for phase, start, end in phases.list_periods(session.now)
+        ]
         encoded = json.dumps(run, separators=(",", ":")).encode()
         if encoded != self.json:
             self.version = self.version + 1

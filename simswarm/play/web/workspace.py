@@ -109,7 +109,7 @@ class Workspace:
         session = self.playground.session
         cursor = request.cursor
         self._match_consoles_to_nodes()
-        self._feed.refresh(session)
+        self._feed.refresh(session, playground.phases)
         shown = session.now if request.past is None else request.past * MILLISECOND
         catalogue = [
             LessonSummary(lesson.name, lesson.title, lesson.question, len(lesson.steps))

@@ -80,9 +80,12 @@ class PhaseRecorder:
         seconds = result.waited if result.measured is None else result.measured
         if start is None or not seconds:
             return []
+        return self.divide(start, start + round(seconds * SECOND))
+
+    def divide(self, start: Instant, end: Instant) -> list[Period]:
+        """Divide the time between two instants into consecutive periods."""
         periods = []
         phase = Phase.OTHER
-        end = start + round(seconds * SECOND)
         for begin, waits in reversed([(start, ()), *self._list_changes()]):
             if waits:
                 phase = waits[0].phase

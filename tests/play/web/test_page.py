@@ -284,6 +284,15 @@ def test_a_lesson_has_most_of_its_column_and_keeps_its_step_in_view(tab):
 
 
 @slow
+def test_a_lane_shows_what_the_swarm_is_waiting_for(tab, server):
+    server.run(f"{SWARM}\n{SERVICE}\nsim crash node3; sleep 8")
+    tab.goto(server.url)
+    current = tab.locator(".lane", has_text="waits for").locator(".phase").last
+    expect(current).to_have_text("detection 8.0 s")
+    expect(current).to_be_in_viewport()
+
+
+@slow
 def test_axe_finds_nothing_serious(tab, server):
     tab.goto(server.url)
     expect(prompt(tab)).to_be_visible()

@@ -41,6 +41,8 @@ steps:
       cluster: services.web.running == 4 && nodes.node4.status == 'down'
     explanation: >-
       The leader created a new task on another node, which started after the restart delay of 5 s.
+      In the browser, the lane "waits for" divides the time since the crash: most of it was
+      `detection`, and starting the container took less than a second.
 
   - text: "Start `node4` again. Predict: will it get its task back?"
     node: node1
@@ -105,7 +107,7 @@ steps:
       event: commit index \d+ \(arrived
     explanation: >-
       A majority has stored the entry, so the swarm can change again. Waiting for the timer took
-      seconds, but the election only milliseconds.
+      seconds, but the vote only milliseconds. The lane "waits for" counts both as `election`.
 
   - text: "Crash a second manager. Predict: can the last one lead the swarm alone?"
     node: node2

@@ -101,7 +101,9 @@ class ClusterPanel {
     const { run, now, timers, lesson } = update;
     Object.assign(this, { run: run ?? this.run, now, timers, state: update });
     this.layers.followLesson(lesson);
-    this.view.update({ ...this.run, end: now });
+    // A wait that is still going on has no end, so that it grows without new data.
+    const phases = this.run.phases.map(([start, end, label]) => [start, end ?? now, label]);
+    this.view.update({ ...this.run, phases, end: now });
     this.timeline.draw((Math.floor(now / AXIS_STEP_MS) + 1) * AXIS_STEP_MS, now);
     this.draw();
   }
