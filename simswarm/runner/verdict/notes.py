@@ -90,11 +90,17 @@ def report_stalled_store(run: RunFacts) -> Iterator[Remark]:
 
 
 def report_memory_leaks(run: RunFacts) -> Iterator[Remark]:
-    """Yield a note for each node on which a leak causes an OOM kill after the end of the run."""
+    """Yield a note for each node on which a leak causes an OOM kill after the end of the run.
+
+    A service that has already had an OOM kill needs no longer run to show one.
+    """
+    killed = {record.get("service") for record in run.simulation.view.truth.oom_kills}
     for node, host in run.world.hosts.items():
         if not isinstance(host, Host) or (kill := host.engine.memory.predict_kill()) is None:
             continue
         config = kill.victim.config
+        if config.service in killed:
+            continue
         seconds = (kill.at - run.world.origin) // SECOND
         name = f"{config.service}.{config.slot or node}"
         cause = "at its memory limit" if kill.cause == "limit" else "when the node's memory is full"

@@ -299,6 +299,15 @@ def test_a_note_predicts_a_kill_after_the_end_of_the_run(final, flags, words):
     assert any("memory leak" in note for note in describe_run(done)) == (words is not None)
 
 
+def test_no_note_predicts_a_kill_for_a_service_that_has_had_one():
+    leaks = {"a": "{from: 0, to: 600m, over: 24s}", "b": "{from: 0, to: 600m, over: 10m}"}
+    events = [create(name, "--limit-memory 300m") for name in leaks]
+    done = run(scenario(leaks, *events))
+    assert {kill.get("service") for kill in done.trace.records("memory.kill")} == {"a"}
+    (note,) = [note for note in done.result["warnings"] if "memory leak" in note]
+    assert "b.1 on m1 would be killed" in note
+
+
 @pytest.mark.slow
 def test_a_predicted_kill_counts_from_the_convergence_of_the_swarm():
     text = """
