@@ -28,7 +28,7 @@ from simswarm.runner.expectations.counts import (
     must_stay_in_bounds,
 )
 from simswarm.runner.expectations.data_kept import DataKeptChecker
-from simswarm.runner.expectations.missed_deadline import add_waits, describe_waits
+from simswarm.runner.expectations.missed_deadline import add_deposals, add_waits, describe_waits
 from simswarm.runner.expectations.phases import PhaseRecorder
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import LeaderChange
@@ -397,6 +397,8 @@ class UpdateStateChecker(EventuallyChecker):
     """The last update state that a change to the service has cleared, and when."""
     _waits: Sequence[Wait] = ()
     """The wait that kept the update from meeting its deadline, if it is known."""
+    _deposals: Sequence[Instant] = ()
+    """The times at which a returning manager deposed a leader that the update needed."""
 
     @cached_property
     def phases(self) -> PhaseRecorder:
@@ -427,6 +429,7 @@ class UpdateStateChecker(EventuallyChecker):
         """Record the state that was found instead, and what the update is waiting for."""
         self.cause = "cleared" if self._cleared else self._last_state or "no update"
         self._waits = describe_waits(self._find_waits())
+        self._deposals = self.view.truth.list_deposals_since(self.start or 0)
         super().on_deadline_missed(now)
 
     def final_outcome(self) -> ExpectationResult:
@@ -435,7 +438,8 @@ class UpdateStateChecker(EventuallyChecker):
             return self.outcome()
         summaries = {"updating": "still updating", "rollback_started": "still rolling back"}
         outcome = self.phases.add_phases(self.start, self.outcome())
-        return add_waits(outcome, self._waits, summary=summaries.get(self.cause))
+        outcome = add_waits(outcome, self._waits, summary=summaries.get(self.cause))
+        return add_deposals(outcome, self._deposals)
 
     def _get_update_state(self) -> tuple[str, Instant | None]:
         """Return the state of the service's update, and when the update started.

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired
-from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.expectations.checker import ExpectationResult, seconds
+from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.waits import Wait
+from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import join_names
 
 
 def describe_waits(waits: Iterable[Wait]) -> list[Wait]:
@@ -48,3 +51,15 @@ def add_waits(
         message = f"{outcome.message}; waits for {subjects}"
     quirks = dict.fromkeys(quirk.label for wait in waits for quirk in wait.quirks)
     return replace(outcome, message=message, quirks=tuple(quirks))
+
+
+def add_deposals(outcome: ExpectationResult, times: Sequence[Instant]) -> ExpectationResult:
+    """Return a failed result with the times at which a returning manager deposed the leader."""
+    if outcome.verdict != "fail" or not times:
+        return outcome
+    when = join_names([seconds(time) for time in times])
+    return replace(
+        outcome,
+        message=f"{outcome.message}; a returning manager deposed the leader at {when}",
+        quirks=(*outcome.quirks, Quirk.RETURNING_MANAGER_DEPOSES_LEADER.label),
+    )

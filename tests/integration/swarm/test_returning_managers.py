@@ -51,3 +51,34 @@ def test_a_patch_waits_until_the_leader_reaches_the_rebooted_manager(seed):
     # The connection was closed before the power went off, so TCP has no backoff.
     assert run.result["raft"]["term"] == 1
     assert reached - steps["off"] < 30 + 1 + 10
+
+
+OUTAGES = """
+simswarm: 1
+begin: converged
+cluster: {managers: 3, workers: 1}
+stack:
+  services:
+    db: {image: "db:1", deploy: {placement: {constraints: [node.hostname == m2]}}}
+events:
+  - {id: first, at: 10s, crash: m2, for: 1m}
+  - {id: second, at: 160s, crash: m2, for: 1m}
+expect:
+  - converged: {after: first, within: 150s, stable: 30s}
+  - converged: {after: first + 90s, within: 10s}
+  - update: {service: db, state: completed, after: first, within: 100s}
+  - converged: {after: first, within: 30s}
+  - converged: {after: second, within: 30s}
+"""
+
+
+@pytest.mark.slow
+def test_a_missed_deadline_names_a_deposal_only_if_the_deadline_ran_without_a_leader():
+    run = simswarm.run(OUTAGES, seed=2)
+    interrupted, leaderless, update, before, after = run.expectations
+    assert {result.verdict for result in run.expectations} == {"fail"}
+    for result in (interrupted, leaderless, update):
+        assert result.quirks == (Quirk.RETURNING_MANAGER_DEPOSES_LEADER.label,)
+        assert "a returning manager deposed the leader at" in result.message
+    assert "m2, which is down" not in interrupted.message
+    assert before.quirks == after.quirks == ()

@@ -8,10 +8,12 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from simswarm.report.phases import Phase
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import UpdateStateChecker
 from simswarm.runner.expectations.converged import ConvergedChecker
 from simswarm.runner.expectations.phases import Period
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.waits import Wait
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
 from simswarm.runner.verdict.facts import RunFacts
@@ -41,6 +43,12 @@ class _Remedy(NamedTuple):
     """False if the words only explain, because the change would endanger data."""
 
 
+def _is_explained_by_quirk(result: ExpectationResult) -> bool:
+    """Return True if a quirk leaves nothing to advise. A mere election only adds to the time."""
+    is_only_election = result.quirks == (Quirk.RETURNING_MANAGER_DEPOSES_LEADER.label,)
+    return result.interrupted if is_only_election else bool(result.quirks)
+
+
 def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
     """Yield the advice for each missed deadline, unless an earlier one has the same remedy."""
     results = failure.results
@@ -50,7 +58,7 @@ def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
         if not isinstance(checker, ConvergedChecker | UpdateStateChecker):
             continue
         result = failed.get((checker.name, checker.at))
-        if result is None or result.quirks:
+        if result is None or _is_explained_by_quirk(result):
             continue
         periods = checker.phases.list_periods(checker.start, result)
         total = sum(period.duration for period in periods)
