@@ -66,6 +66,14 @@ class FaultyLinks:
             if fault.blocks_raft
         )
 
+    def find_faulty_peers(self, node: str) -> set[str]:
+        """Return the peers whose link with a node has any fault, in at least one direction."""
+        found = set[str]()
+        for fault in (*self._faults.values(), self._no_route):
+            found.update(fault.peers.get(node, ()))
+            found.update(peer for peer, others in fault.peers.items() if node in others)
+        return found - {node}
+
     def describe(self, node: str) -> str:
         """Return a description such as `can't reach m2, m3`; empty if no link is faulty."""
         affected: dict[tuple[str, str], set[str]] = {}

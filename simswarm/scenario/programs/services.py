@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
-from simswarm.docker.client.spec_changes import apply_service_change
+from simswarm.docker.client.spec_changes import ServiceChange, apply_service_change
 from simswarm.docker.compose.model import Config, NetworkConfig, ServiceConfig
 from simswarm.docker.compose.stacks import (
     DEFAULT_NETWORK,
@@ -23,6 +23,7 @@ from simswarm.docker.compose.stacks import (
 from simswarm.docker.errors import Refusal
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.programs.service_changes import build_service_change
 from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.networks import NetworkReference, extract_service_name
@@ -252,7 +253,7 @@ def _list_declared_dependencies(service: ServiceConfig) -> Iterator[tuple[str, s
 
 
 def _apply_update(spec: ServiceSpec, update: actions.Update) -> ServiceSpec:
-    """Apply an update's image, command, variables, labels and memory limit."""
+    """Apply an update's image, command, variables, labels, memory limit and update settings."""
     old = spec.task.container
     env = update.env or {}
     added_labels = update.labels or {}
@@ -266,7 +267,10 @@ def _apply_update(spec: ServiceSpec, update: actions.Update) -> ServiceSpec:
     task = replace(spec.task, container=container)
     if update.limits is not None and update.limits.memory is not None:
         task = replace(task, limits=replace(task.limits, memory_bytes=update.limits.memory))
-    return replace(spec, task=task, labels=labels({**dict(spec.labels), **added_labels}))
+    spec = replace(spec, task=task, labels=labels({**dict(spec.labels), **added_labels}))
+    settings = build_service_change(update).settings
+    policies = {path: settings[path] for path in settings if not path.startswith("task.")}
+    return apply_service_change(spec, ServiceChange(policies))
 
 
 def list_services_deployed_by_events(scenario: Scenario) -> list[ServiceSpec]:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import pytest
+
+import simswarm
 from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
 from tests.report.records import FLOW, manager_record
@@ -40,3 +43,28 @@ def test_an_outage_that_continues_or_has_ended_gets_no_closing_line():
     assert tell(*OUTAGE, manager_record(4.5, "expect"))[-1][1] == "requests to web fail: refused"
     recovery = manager_record(9, "traffic.state", **FLOW, state="ok", failed=2, duration=3, age=4)
     assert "succeed again" in tell(*OUTAGE, recovery, manager_record(20, "expect"))[-1][1]
+
+
+@pytest.mark.parametrize(
+    ("mode", "ended", "failed"), [("replicas: 2", "1", "2"), ("mode: global", "w1", "m1")]
+)
+def test_no_recovery_is_reported_while_a_task_is_not_restarted(mode, ended, failed):
+    run = simswarm.run(
+        f"""
+        simswarm: 1
+        begin: converged
+        until: 20s
+        cluster: {{managers: 1, workers: 1}}
+        stack:
+          services:
+            web: {{image: "web:1", deploy: {{{mode}, restart_policy: {{condition: on-failure}}}}}}
+        events:
+          - {{at: 1s, container: {{target: web.{ended}, exit: 0}}}}
+          - {{at: 2s, container: {{target: web.{failed}, exit: 1}}}}
+        """,
+        seed=1,
+    )
+    story = [line.text for line in Story(run.scenario).tell(run.trace)]
+    assert any("is not restarted" in text for text in story)
+    assert run.result["impact"]["web"]["lowest"] == 0
+    assert not any(text.endswith("running") for text in story)
