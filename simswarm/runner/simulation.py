@@ -321,6 +321,7 @@ class Simulation:
         before = truth.revision
         truth.on_record(record)
         self.view.split_brain.on_record(record, truth, self._commits.stream.is_tracking)
+        self.view.deposals.on_record(record, truth)
         self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":

@@ -429,7 +429,7 @@ class UpdateStateChecker(EventuallyChecker):
         """Record the state that was found instead, and what the update is waiting for."""
         self.cause = "cleared" if self._cleared else self._last_state or "no update"
         self._waits = describe_waits(self._find_waits())
-        self._deposals = self.view.truth.list_deposals_since(self.start or 0)
+        self._deposals = self.view.deposals.list_since(self.start or 0)
         super().on_deadline_missed(now)
 
     def final_outcome(self) -> ExpectationResult:
