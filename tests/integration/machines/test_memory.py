@@ -300,12 +300,10 @@ def test_a_note_predicts_a_kill_after_the_end_of_the_run(final, flags, words):
 
 
 def test_no_note_predicts_a_kill_for_a_service_that_has_had_one():
-    leaks = {"a": "{from: 0, to: 600m, over: 24s}", "b": "{from: 0, to: 600m, over: 10m}"}
-    events = [create(name, "--limit-memory 300m") for name in leaks]
-    done = run(scenario(leaks, *events))
-    assert {kill.get("service") for kill in done.trace.records("memory.kill")} == {"a"}
-    (note,) = [note for note in done.result["warnings"] if "memory leak" in note]
-    assert "b.1 on m1 would be killed" in note
+    event = create("a", "--limit-memory 300m --restart-condition any")
+    done = run(scenario({"a": "{from: 0, to: 600m, over: 30s}"}, event))
+    assert len(kills(done)) == 1
+    assert [note for note in done.result["warnings"] if "memory leak" in note] == []
 
 
 @pytest.mark.slow
