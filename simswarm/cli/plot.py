@@ -110,8 +110,9 @@ def plot(
     source = _resolve_source(source)
     is_sweep = source.is_dir()
     known = SWEEP_KINDS if is_sweep else RUN_KINDS
-    if by is not None and not is_sweep:
-        raise InvalidUsage(f"--by requires a sweep directory, but {source} is a file")
+    for option, value in (("--by", by), ("--metric", metric)):
+        if value is not None and not is_sweep:
+            raise InvalidUsage(f"{option} requires a sweep directory, but {source} is a file")
     chosen = kind or ("band" if by else known[0])
     if chosen not in known:
         what = "a sweep" if is_sweep else "one run"
@@ -157,8 +158,8 @@ def _plot_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> 
         raise InvalidUsage(f"--by {by}: {varied}; name one path, or a unique suffix of it")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band requires --by; {varied}")
-    if metric is None and len(table.measures) > 1 and kind != "phases":
-        others = ", ".join(f"'{other}'" for other in table.measures[1:])
+    if metric is None and len(table.measures) > 1:
+        others = ", ".join(f"'{other}'" for other in table.measures if other != name)
         print_status(f"plotting the metric '{name}'; use --metric to choose another: {others}")
     paths = [by] if by and kind != "band" else table.grid
     samples = table.samples(name, paths)

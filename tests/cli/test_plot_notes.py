@@ -39,6 +39,15 @@ def test_a_plot_repeats_the_notes_of_each_cell(sweep, capsys, options):
         assert "pooled" not in text
 
 
+def test_a_note_of_every_cell_appears_once(sweep):
+    rows = [{"cell": cell, "seed": 1, "notes": [ROLLED_BACK]} for cell in range(3)]
+    (sweep / "journal.ndjson").write_text("".join(f"{json.dumps(row)}\n" for row in [{}, *rows]))
+    run(["plot", str(sweep)])
+    figure = (sweep / "converged-ecdf.svg").read_text()
+    assert f"{ROLLED_BACK} in 1 run of every cell" in figure
+    assert figure.count(ROLLED_BACK) == 1
+
+
 def test_curves_that_combine_cells_name_the_pooled_settings(sweep, capsys):
     run(["plot", str(sweep), "--kind=ecdf", "--by=pull"])
     for text in (capsys.readouterr().err, (sweep / "converged-ecdf.svg").read_text()):

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from simswarm.report.phases import Phase, merge_periods
+from simswarm.report.phases import Phase
 from simswarm.report.plots.canvas import Canvas
 from simswarm.report.plots.figure import Cell, Drawing
 from simswarm.report.plots.sample import Limit, draw_limits, format_bound
@@ -49,50 +49,68 @@ class Bar(NamedTuple):
     unconverged: int
 
 
+class _PhaseRow(NamedTuple):
+    """The periods of one phase of one expectation."""
+
+    label: str
+    phase: Phase
+    bars: list[tuple[float, float]]
+    """The start and the length of each period, in seconds."""
+
+
 def plot_run_phases(
     expectations: Sequence[Mapping[str, Any]],
     records: Iterable[TraceRecord],
     end: float,
     ax: Axes | None = None,
 ) -> Drawing:
-    """Draw a row for each phase on the run's time axis, with the run's events and faults.
+    """Draw a row for each expectation's phase on the run's time axis, with the events and faults.
 
     Raises:
         InvalidSpec: The result's expectations have no periods.
     """
-    spans = merge_periods(expectations)
-    if not spans and any(entry.get("phases") for entry in expectations):
+    measured = [entry for entry in expectations if entry.get("periods")]
+    if not measured and any(entry.get("phases") for entry in expectations):
         raise InvalidSpec(
             "this run was saved without the times of its phases; "
             "run its scenario again with the same seed, and plot the new run"
         )
-    if not spans:
+    if not measured:
         raise InvalidSpec("this run has no phases: no `converged` or `update` measured any time")
-    totals: dict[Phase, float] = {}
-    for span in spans:
-        totals[span.phase] = totals.get(span.phase, 0.0) + span.end - span.start
-    phases = [phase for phase, total in totals.items() if total >= MIN_SECONDS] or list(totals)
-    canvas = Canvas("What Swarm waited for", ax, height=1.2 + 0.3 * len(phases))
+    rows = [row for entry in measured for row in _list_rows(entry, is_named=len(measured) > 1)]
+    canvas = Canvas("What Swarm waited for", ax, height=1.2 + 0.3 * len(rows))
     mark_events(canvas, records, end)
-    for position, phase in enumerate(phases):
-        bars = [(span.start, span.end - span.start) for span in spans if span.phase is phase]
-        canvas.axes.broken_barh(bars, (position - 0.35, 0.7), **_get_style(phase))
-    unfinished = {
-        entry["periods"][-1][0]
-        for entry in expectations
-        if entry.get("periods") and entry["measured"] is None
-    }
-    labels = [
-        f"{phase.label} {totals[phase]:.1f} s"
-        + ("\n(unfinished)" if phase.key in unfinished else "")
-        for phase in phases
+    for position, row in enumerate(rows):
+        canvas.axes.broken_barh(row.bars, (position - 0.35, 0.7), **_get_style(row.phase))
+    labels = [row.label for row in rows]
+    canvas.axes.set_yticks(range(len(rows)), labels, size=canvas.get_font_size(9))
+    canvas.axes.set_ylim(len(rows) - 0.5, -0.5)
+    columns = "expectation", "phase", "start", "end"
+    data: list[dict[str, Cell]] = [
+        dict(zip(columns, (entry["name"], *period), strict=True))
+        for entry in measured
+        for period in entry["periods"]
     ]
-    canvas.axes.set_yticks(range(len(phases)), labels, size=canvas.get_font_size(9))
-    canvas.axes.set_ylim(len(phases) - 0.5, -0.5)
-    rows: list[dict[str, Cell]] = [
-        {"phase": span.phase.key, "start": span.start, "end": span.end} for span in spans
-    ]
-    return canvas.finish(("phase", "start", "end"), rows)
+    return canvas.finish(columns, data)
+
+
+def _list_rows(expectation: Mapping[str, Any], *, is_named: bool) -> list[_PhaseRow]:
+    """Return a row for each phase of an expectation, in the order in which they began."""
+    periods = expectation["periods"]
+    bars: dict[str, list[tuple[float, float]]] = {}
+    for key, start, end in periods:
+        bars.setdefault(key, []).append((start, end - start))
+    totals = {key: sum(length for _, length in bars[key]) for key in bars}
+    unfinished = periods[-1][0] if expectation["measured"] is None else None
+    prefix = f"{expectation['name']}: " if is_named else ""
+    rows = []
+    for key in [key for key in totals if totals[key] >= MIN_SECONDS] or totals:
+        phase = Phase[key.upper()]
+        label = f"{prefix}{phase.label} {totals[key]:.1f} s"
+        if key == unfinished:
+            label += "\n(unfinished)"
+        rows.append(_PhaseRow(label, phase, bars[key]))
+    return rows
 
 
 def _get_style(phase: Phase) -> dict[str, Any]:

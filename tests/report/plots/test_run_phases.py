@@ -18,7 +18,7 @@ until: 40s
 cluster: {managers: 1, workers: 1}
 stack: {services: {web: {image: web, deploy: {replicas: 2}}}}
 events: [{id: it, at: 5s, crash: w1}]
-expect: [{name: one, converged: {after: it}}, {name: two, converged: {after: it}}]
+expect: [{name: one, converged: {after: it}}]
 """
 
 
@@ -31,7 +31,7 @@ def list_labels(axes):
     return [label.get_text() for label in axes.get_yticklabels()]
 
 
-def test_the_command_writes_each_period_once_although_two_expectations_measure_it():
+def test_the_command_writes_each_period():
     done = simswarm.run(SCENARIO)
     done.save("it.swrun")
     assert run(["plot", "it.swrun", "--kind", "phases", "--out", "it.csv"]) == 0
@@ -50,6 +50,20 @@ def test_a_phase_has_a_row_with_its_total_and_begins_at_the_mark_of_its_fault():
     marks, detection, *_ = axes.collections
     assert marks.get_segments()[0][0][0] == detection.get_paths()[0].get_extents().x0 == 5
     assert "(1) 5.0 s: it: " in axes.get_legend().get_title().get_text()
+
+
+def test_overlapping_expectations_each_show_the_seconds_of_their_report():
+    both = SCENARIO.replace("expect: [", "expect: [{name: late, converged: {after: it + 10s}}, ")
+    done = simswarm.run(both)
+    labels = list_labels(done.plot("phases").figure.axes[0])
+    for result in done.expectations:
+        assert f"{result.name}: detection {result.phases['detection']:.1f} s" in labels
+
+
+def test_a_run_has_no_metric_to_choose(capsys):
+    simswarm.run(SCENARIO).save("it.swrun")
+    assert run(["plot", "it.swrun", "--kind", "phases", "--metric", "one"]) == 2
+    assert "--metric requires a sweep" in capsys.readouterr().err
 
 
 def test_a_wait_that_never_ended_is_labelled():
