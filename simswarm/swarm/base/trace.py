@@ -99,6 +99,10 @@ def create_trace_record(
 
 FORCED_NEW_CLUSTER = "raft.alone"
 """A manager was restarted with `--force-new-cluster`: the log continues at a lower index."""
+BACKED_UP = "disk.backup"
+"""A manager's swarm directory was copied."""
+RESTORED = "disk.restore"
+"""A manager's swarm directory was replaced by an earlier copy."""
 
 
 class DuplicateFilter:
