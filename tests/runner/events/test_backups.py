@@ -12,4 +12,4 @@ from tests.paths import DATA
 @pytest.mark.parametrize("name", ["only-manager", "three-managers", "locked"])
 def test_a_restore_ends_as_recorded_on_docker(name):
     run = simswarm.run(DATA / "restores" / f"{name}.yaml", seed=1)
-    assert run.passed
+    assert run.verdict == "pass"
