@@ -20,6 +20,7 @@ from simswarm.check.invariant import Invariant, call_handler
 from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.swarm.base.effects import Deliver, Send
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.objects import Node as NodeObject
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.node import Node
@@ -57,17 +58,26 @@ class NodesTrustEachOther(HistoryInvariant):
     """Every node of the swarm can authenticate itself to every other node."""
 
     rule = "nodes trust each other"
+    watched_kinds = (Cluster,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self.is_forced_cluster = False
-        """True after `--force-new-cluster`: the manager may then be missing a trusted root CA."""
+        self.has_lost_state = False
+        """True after `--force-new-cluster` or a restore, which may undo a root CA rotation."""
+        self._has_rotated = False
+
+    def on_committed(self, changes: Sequence[Change], index: int) -> None:
+        """Record that a rotation of the root CA has begun."""
+        for change in changes:
+            cluster = change.object
+            if isinstance(cluster, Cluster) and cluster.root_ca and cluster.root_ca.rotation:
+                self._has_rotated = True
 
     def check_unauthenticated_message(self, source: Host, target: Host) -> None:
         """Check that the receiver of an unauthenticated message trusts the sender's certificate."""
         nodes = self._history.nodes
         if (
-            self.is_forced_cluster
+            (self.has_lost_state and self._has_rotated)
             or get_node_id(source) not in nodes
             or get_node_id(target) not in nodes
         ):

@@ -14,11 +14,13 @@ from io import StringIO
 from itertools import chain
 from typing import IO, Any, TypeVar
 
+from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
 from simswarm.scenario.loading.write import format_event_line, format_scenario, format_scenario_data
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.recorded_digest import format_digest_lines
+from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant, format_duration
 from simswarm.worlds.world import World
 
@@ -50,6 +52,24 @@ class EventRecorder:
         if event.join is not None:
             self.joining.add(event.join.node)
         self._used_variables |= find_used_variables((), [event])
+
+    def require_valid_source(self, event: Event, now: Instant) -> None:
+        """Check that the recording can still be loaded with an event that refers to a past result.
+
+        Raises:
+            InvalidSpec: The event is a `restore`, or has an `input`, that a file would refuse.
+        """
+        if event.restore is None and (event.docker is None or event.docker.input is None):
+            return
+        recording = self.format_recording(max(now, event.at or 0) + 1, {}, has_digest=False)
+        heading = "" if self.event_count else "events:\n"
+        try:
+            load_locked(recording + heading + _format_list_item(event))
+        except ScenarioErrors as errors:
+            for problem in errors.problems:
+                if problem.is_error:
+                    hint = f" ({problem.hint})" if problem.hint else ""
+                    raise InvalidSpec(problem.message + hint) from None
 
     @property
     def base_scenario(self) -> Scenario:

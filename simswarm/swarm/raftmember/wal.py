@@ -40,6 +40,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from copy import copy
 from struct import Struct
 from typing import TypeAlias
 from zlib import crc32
@@ -348,6 +349,14 @@ class _DeferredBatches:
             self.hard = hard_state
 
 
+class ClosingRecord(Value, frozen=True):
+    """A record with the hard state, which is valid only at this position of this segment."""
+
+    file: str
+    position: int
+    record: bytes
+
+
 class WriteAheadLog:
     """Writes Raft entries and hard state to segment files, and tracks which writes are durable."""
 
@@ -436,6 +445,17 @@ class WriteAheadLog:
         records.append(self._encrypt_batch(payloads))
         token = self._out.write(self._file, mode, tuple(records), LOG_OWNER)
         self.pending_writes.append(Batch(token, last, tuple(payloads)))
+
+    def build_closing_record(self, hard_state: HardState) -> ClosingRecord | None:
+        """Return the record that would store `hard_state` next, without changing the log.
+
+        Return None while the segments lack committed entries, because a snapshot is installed.
+        """
+        if self.is_deferring:
+            return None
+        batch = encode_batch([codec.encode_record(hard_state)])
+        context = record_context(self._segment_number, self._count)
+        return ClosingRecord(self._file, self._count, copy(self._encrypter).encrypt(batch, context))
 
     def defer_writes(self, snapshot: Snapshot) -> None:
         """Buffer new writes until `restart` is called, while a snapshot is being installed."""

@@ -65,7 +65,7 @@ class GoalCheck(OutcomeCheck):
     @property
     def is_forced_cluster(self) -> bool:
         """True after `--force-new-cluster`, when nodes may belong to either cluster."""
-        return self.run.monitor.trust.certificates.is_forced_cluster
+        return self.run.monitor.trust.certificates.has_lost_state
 
     def build_goals(self, machines: Machines) -> Iterator[Goal]:
         """Yield the check's goals with their current states."""
