@@ -35,3 +35,15 @@ def check_restore(number: int) -> bool:
 def test_generated_restores_violate_no_invariant(count):
     in_force = sum(map(check_restore, range(count)))
     assert in_force >= 0.85 * count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "number",
+    [
+        pytest.param(112, id="force reruns a task that the restored manager has just started"),
+        pytest.param(128, id="a leader halts in the step in which it is deposed"),
+    ],
+)
+def test_a_rare_restore_raises_no_false_alarm(number):
+    assert check_restore(number)

@@ -256,7 +256,7 @@ def test_a_command_is_not_sent_if_its_input_has_failed():
     swarm.advance(1)
     swarm.act(docker={"command": "secret create copy -", "input": "source"})
     (reason,) = swarm.find_ineffective_actions().values()
-    assert "its input 'source' has no output" in reason
+    assert "'source' hasn't succeeded" in reason
 
 
 @pytest.mark.parametrize("has_bug", [False, True])

@@ -75,8 +75,8 @@ class CommandHandler:
 
     def _prepare_command_line(self, action: actions.Docker) -> PreparedAction:
         if action.input is not None and action.input not in self._view.action_results.outputs:
-            remark = f"its input '{action.input}' has no output yet: it must succeed first"
-            return PreparedAction(remarks=[remark], no_effect=NoEffect.FAILED)
+            reason = f"'{action.input}' hasn't succeeded, so there is no input for the command"
+            return PreparedAction(remarks=[reason], no_effect=NoEffect.FAILED)
         request = build_docker_request(self._world, self._view, action, self._scenario)
         return PreparedAction(
             targets=() if request.host is None else (request.host,),
