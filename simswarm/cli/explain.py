@@ -132,7 +132,7 @@ def _print_explanation(explanation: Explanation) -> None:
     if explanation.path.is_lost:
         gone = "; the container is gone" if explanation.is_container_gone else ""
         print_text(
-            f"  that was before --force-new-cluster; the new cluster doesn't know the task{gone}"
+            f"  that was before the log went back; the new cluster doesn't know the task{gone}"
         )
     elif explanation.is_container_gone:
         print_text("  that is the managers' view; the container is gone")

@@ -46,6 +46,9 @@ def _check_event(event: Event, path: Path, options: LiveOptions) -> Iterator[Fin
             hint = "this event is supported only in a hunt that simulates just the managers"
             yield "E401", path, f"'{event.verb}' is not supported in live runs", hint
     match event.action:
+        case actions.Docker(input=str()):
+            hint = "run the scenario in a simulation, or leave this event out"
+            yield "E401", (*path, "input"), "'input' is not supported in live runs", hint
         case actions.Crash() as crash:
             yield from _check_crash_support(crash, path, options)
         case actions.Partition(only=tuple()) if not options.has_hosts:

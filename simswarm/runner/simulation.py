@@ -36,6 +36,7 @@ from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.implied_settings import depends_on_time
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.image_steps import ImageSteps
+from simswarm.runner.state.lost_changes import LostChanges
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.single_replicas import SingleReplicas
 from simswarm.runner.state.stuck_updates import StuckUpdates
@@ -125,6 +126,7 @@ class Simulation:
         self.view = view = ClusterView(world, scenario, self.inferred, self._monitor)
         self._image_steps = ImageSteps()
         self._stuck_updates = StuckUpdates(world, view)
+        self._lost_changes = LostChanges(world, view.committed, self.uptime)
         self.single_replicas = SingleReplicas(view)
 
         # What acts on the cluster
@@ -301,6 +303,7 @@ class Simulation:
             self.single_replicas.before_commit(changes, self._clock())
         self.view.committed.commit(changes, self._clock())
         self.view.data.on_committed()
+        self._lost_changes.on_committed(changes, index)
         for observer in self._observers:
             observer.on_committed(changes)
         self._stuck_updates.on_committed()
@@ -324,6 +327,7 @@ class Simulation:
         self.view.deposals.on_record(record, truth)
         self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
+        self._lost_changes.on_record(record)
         if record.kind == "engine.container" and record.get("action") == "start":
             self.view.data.on_container_start(record)
         elif record.kind == "engine.listen":

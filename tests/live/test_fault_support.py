@@ -44,6 +44,17 @@ def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_apply(action, expe
     assert codes(f"events: [{{at: 1s, {action}}}]") == expected
 
 
+def test_each_kind_of_swarm_refuses_a_backup_a_restore_and_an_input():
+    events = """events:
+  - {id: key, at: 1s, docker: swarm unlock-key -q}
+  - {id: nightly, at: 2s, backup: m1}
+  - {at: 3s, crash: m1}
+  - {at: 4s, restore: {node: m1, from: nightly}}
+  - {at: 5s, docker: {command: swarm unlock, input: key}}
+"""
+    assert codes(events) == ("E401 E401 E401",) * 3
+
+
 @pytest.mark.parametrize(
     ("cluster", "expected"),
     [

@@ -321,6 +321,8 @@ class RunHistory:
         """The intervals in which nodes had a task in their service discovery tables."""
         self.without_session: set[str] = set()
         """The nodes whose session with a manager has ended, and that haven't opened a new one."""
+        self.without_swarm: set[str] = set()
+        """The nodes that have left the swarm or lost their disks, and haven't joined again."""
         self._memory: defaultdict[str, _NodeMemory] = defaultdict(_NodeMemory)
         self._latest: dict[tuple[str, str], TraceRecord] = {}
         """The latest record of each node and kind."""
@@ -371,6 +373,10 @@ class RunHistory:
                 self._memory[node].lose_all(record.t_ns)
                 self.without_session.add(node)
                 self.outages[node] = record
+                if record.get("lose") == "disk":
+                    self.without_swarm.add(node)
+            case "node.left":
+                self.without_swarm.add(node)
             case "process.pause":
                 self.outages[node] = record
             case "process.boot" | "process.restart" | "process.resume":
@@ -394,6 +400,7 @@ class RunHistory:
             self._removed_node_objects.add(record.get("id"))
         elif record.kind == "node.state" and record.get("from") is None:
             self._node_objects.setdefault(name, {})[record.get("id")] = record.get("index")
+            self.without_swarm.discard(name)
         if self.is_about_old_node(record):
             return
         if record.kind == "node.removed" or record.get("to") == "drain":

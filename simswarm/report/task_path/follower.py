@@ -152,7 +152,7 @@ class TaskPaths:
             path = undo.path
             if undo.is_creation:
                 path.is_lost = True
-                text = "forced a new cluster, which doesn't know this task"
+                text = "formed a new cluster, which doesn't know this task"
             else:
                 path.state = undo.state
                 path.desired = undo.desired
@@ -160,7 +160,7 @@ class TaskPaths:
                 path.reached = undo.reached
                 path.is_deleted = False
                 text = (
-                    "forced a new cluster, which has lost the task's latest changes: "
+                    "formed a new cluster, which has lost the task's latest changes: "
                     f"its state is {path.state}, and its desired state is {path.desired}"
                 )
             _add_remark(path, forced, "API", text)

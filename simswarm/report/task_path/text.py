@@ -24,7 +24,7 @@ def summarize_task(path: TaskPath) -> str:
     where = f" on {path.node}" if path.node else ""
     state = "deleted" if path.is_deleted else f"{path.state}{where}"
     if path.is_lost:
-        state = "unknown to the forced cluster"
+        state = "unknown to the new cluster"
     return f"{path.name} (task {path.id}): {state}"
 
 

@@ -90,14 +90,13 @@ class DataKeptChecker(AlwaysChecker):
 
     def observe(self, now: Instant) -> None:
         """Track container starts, including those before the expectation's time window opens."""
-        service = self._service
         containers = self.view.truth.containers.values()
         running = [
             container.task for container in containers if container.service == self.check.service
         ]
         for id in running:
-            task = None if service is None else service.tasks.get(id)
-            if id not in self._checked and task is not None and task.node_id:
+            task = self.view.committed.find_assigned_task(self.check.service, id)
+            if id not in self._checked and task is not None:
                 self._checked.add(id)
                 self._on_task_started(task, now)
         self._running = set(running)

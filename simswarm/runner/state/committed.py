@@ -290,6 +290,10 @@ class CommittedState:
     """Nodes that aren't ready, by id; usually few."""
     removed: dict[str, None] = field(default_factory=dict)
     """Names of nodes that were removed from the swarm and have not joined again."""
+    unknown_nodes: set[str] = field(default_factory=set)
+    """Names of nodes whose join a restore has undone, and that have not joined again."""
+    lost_tasks: dict[str, Task] = field(default_factory=dict)
+    """The assigned tasks whose changes a restore has undone, as their nodes know them, by id."""
     nodes_by_name: dict[str, list[NodeFacts]] = field(default_factory=dict)
     old_tasks: dict[str, str] = field(default_factory=dict)
     """Task id → node name, for the tasks that Swarm gave up while their node was down, and that
@@ -322,6 +326,12 @@ class CommittedState:
             if found is None or not facts.is_down:
                 found = facts
         return found
+
+    def find_assigned_task(self, service_name: str, id: str) -> Task | None:
+        """Return a task that has a node, even if a restore has undone its assignment."""
+        service = self.services_by_name.get(service_name)
+        task = None if service is None else service.tasks.get(id)
+        return task if task is not None and task.node_id else self.lost_tasks.get(id)
 
     def node_name(self, id: str) -> str:
         """Return the name of the node with this id, or "" if there is no such node."""
@@ -493,6 +503,7 @@ class CommittedState:
             self.nodes_by_name.setdefault(node.name, []).append(facts)
         if node.name in self.nodes_by_name:
             self.removed.pop(node.name, None)
+            self.unknown_nodes.discard(node.name)
         else:
             self.removed[node.name] = None
         if deleted or node.status.state is NodeState.READY:

@@ -114,9 +114,8 @@ class DataUse:
 
     def on_container_start(self, record: TraceRecord) -> None:
         """Record the data of a container that has started."""
-        service = self._committed.services_by_name.get(record.get("service", ""))
-        task = None if service is None else service.tasks.get(record.get("task", ""))
-        if task is None or not task.node_id:
+        task = self._committed.find_assigned_task(record.get("service", ""), record.get("task", ""))
+        if task is None:
             self._unknown.append(record)
         elif task.spec.container.mounts:
             writer = self.build_writer(task)
@@ -154,7 +153,7 @@ class DataUse:
     def build_writer(self, task: Task) -> Writer:
         """Return the storage of a task that has been assigned to a node."""
         known = self._committed.nodes.get(task.node_id)
-        node = self._committed.node_name(task.node_id)
+        node = self._committed.node_names.get(task.node_id, "")
         container = expand_templates(
             task, (known and known.node.description) or NodeDescription("")
         )
@@ -215,13 +214,13 @@ class DataUse:
         No trace record reports SIGTERM, so infer it. A closed port shows it first on a real swarm,
         whose tasks are polled.
         """
-        service = self._committed.services_by_name.get(server.service)
-        task = None if service is None else service.tasks.get(server.task)
+        task = self._committed.find_assigned_task(server.service, server.task)
         if task is None or server.task in self._closed:
             return True
         known = self._committed.nodes.get(task.node_id)
         is_connected = known is not None and known.node.status.state is NodeState.READY
-        return is_connected and task.desired_state > TaskState.RUNNING
+        is_lost = task is self._committed.lost_tasks.get(task.id)
+        return is_connected and (is_lost or task.desired_state > TaskState.RUNNING)
 
     def _report_data(self, task: Task, writer: Writer) -> None:
         locations = [storage.directory.location for storage in writer.storage]

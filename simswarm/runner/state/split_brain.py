@@ -84,7 +84,7 @@ class SplitBrain:
         return [
             f"split brain {_format_period(period)}: {period.leader} leads the abandoned managers; "
             f"the managers' view and the expectations follow the group that {period.forced_by} "
-            "forced"
+            "formed"
             for period in self._rival_periods[:1]
         ]
 
@@ -108,6 +108,6 @@ def _format_period(period: RivalPeriod) -> str:
 def _describe_stale_period(period: RivalPeriod) -> str:
     return (
         f"split brain: the managers' view is out of date {_format_period(period)}, because it "
-        f"follows the group that {period.forced_by} forced, which had no leader while "
+        f"follows the group that {period.forced_by} formed, which had no leader while "
         f"{period.leader} led the abandoned managers"
     )

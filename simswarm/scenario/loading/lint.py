@@ -291,10 +291,12 @@ def _lint_event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -
     match event.action:
         case actions.Update(service=name) as update if update.image is not None or update.force:
             updated = name
+        case actions.Docker(input=str()) as docker if _reads_standard_input(docker):
+            pass
         case actions.Docker(unreadable=str(reason)) as docker:
             hint = "paths are relative to the scenario file"
             if _reads_standard_input(docker):
-                hint = "scenarios can't read standard input; pass a file path instead of '-'"
+                hint = "pass a file path instead of '-', or name an earlier docker event as `input`"
             yield reading.document.problem("W215", reason, path, hint)
         case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
             yield from _lint_new_service(reading, spec, path)

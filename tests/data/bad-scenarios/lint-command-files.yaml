@@ -1,5 +1,5 @@
 # expect: W215 7:22 paths are relative to the scenario file
-# expect: W215 8:22 scenarios can't read standard input; pass a file path instead of '-'
+# expect: W215 8:22 pass a file path instead of '-', or name an earlier docker event as `input`
 # expect: W215 9:22 paths are relative to the scenario file
 simswarm: 1
 until: 20s

@@ -73,7 +73,7 @@ def test_a_run_names_the_group_that_it_follows_if_both_have_a_leader():
     events = "  - {at: 60s, partition: [[m1, m3], [m2, w1]]}\n"
     run = run_split(events, "{at_end: nodes.m1.status == 'down'}")
     assert list_verdicts(run) == ["pass"]
-    assert "follow the group that m2 forced" in list_notes(run)[0]
+    assert "follow the group that m2 formed" in list_notes(run)[0]
 
 
 def test_an_election_of_the_abandoned_managers_counts_only_without_a_forced_leader():
