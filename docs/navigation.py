@@ -32,7 +32,7 @@ SIDEBAR = {
 }
 """The pages that the sidebar always shows, by caption."""
 SUBPAGES = {
-    "docs/how-to/replay": ["pages", "networks", "deploy"],
+    "docs/how-to/replay": ["pages", "networks", "deploy", "restore"],
     "docs/how-to/testing": ["hunting", "lab", "histories"],
     "docs/how-to/sweep": ["strategies", "experiments", "/docs/explanation/gossip"],
     "docs/how-to/teaching": [

@@ -41,6 +41,7 @@ README_SWEEP = [
         "docs/how-to/replay.md",
         "docs/how-to/testing.md",
         "docs/how-to/deploy.md",
+        "docs/how-to/restore.md",
         "docs/how-to/playground.md",
         "docs/how-to/teaching.md",
     ],
