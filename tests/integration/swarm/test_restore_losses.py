@@ -214,7 +214,7 @@ def test_an_input_without_output_leaves_the_run_undecided():
         "at: 30s, docker: {command: node ls, input: key}",
     )
     assert run.result["verdict"] == "undecided"
-    assert "its input 'key' has no output yet" in str(run.result)
+    assert "'key' hasn't succeeded, so there is no input" in str(run.result)
 
 
 @pytest.mark.parametrize(
