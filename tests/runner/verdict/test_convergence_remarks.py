@@ -54,7 +54,7 @@ def test_convergence_waits_for_the_node_that_registers_last():
 
 def test_a_slow_update_names_its_short_stable_period():
     update = "update: {service: api, image: 'blog/api:2'}"
-    run = run_event(update, loss="60%", managers=3, seed=8, until=300)
+    run = run_event(update, loss="60%", managers=3, seed=22, until=300)
     (converged,) = run.expectations
     assert "but that lasted only" in converged.message
 
