@@ -11,7 +11,7 @@ from simswarm.runner.results.schema import Spared
 
 
 class FaultCoverage(NamedTuple):
-    """What the faults of one run have hit."""
+    """The managers and single replicas that the faults of one run have hit."""
 
     lost_roles: frozenset[str]
     """The Raft roles of the managers that were lost."""

@@ -196,7 +196,7 @@ class NodeFacts:
 
     @property
     def usage(self) -> NodeInfo:
-        """What the node's tasks take up, as the scheduler counts it."""
+        """The resources and ports that the node's tasks take up, as the scheduler counts it."""
         if self._usage is None or self._usage.node is not self.node:
             self._usage = NodeInfo(self.node, 0)
             for task in self.tasks.values():
