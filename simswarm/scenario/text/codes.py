@@ -39,7 +39,10 @@ EXPLANATIONS: dict[str, str] = {
     "E121": "These events wait for each other; none of them can ever fire.",
     "E122": "Two events have the same id, or two expectations or two flows the same name.",
     "E123": "An id consists of letters, digits, - and _; `end` and `nemesis` are reserved.",
-    "E124": "`for` can't revert this action, or `heal` names an event that is not a network fault.",
+    "E124": (
+        "`for` can't revert this action, `heal` names an event that is not a network fault, or a "
+        "`backup`, `restore` or `input` is impossible."
+    ),
     "E125": "This key can't be combined with the other keys here, or belongs inside the "
     "expectation's mapping.",
     "E126": "The time window or point in time is invalid: it refers to a nemesis that the "
