@@ -136,7 +136,7 @@ def _poke(world, name, word):
 class _Letter:
     """A frame's way from nowhere."""
 
-    source = SimpleNamespace(name="nowhere", chain=b"")
+    source = SimpleNamespace(name="nowhere", chain=b"", trust=b"")
     verified_peer = NOT_VERIFIED
 
     def on_frame_consumed(self) -> None:
