@@ -197,6 +197,8 @@ class Simulation:
     def _subscribe(self) -> None:
         """Subscribe this simulation and its additional observers to what happens in the world."""
         self._commits.stream.add_committed_listener(self.on_committed)
+        # The changes that are polled from Docker's own swarm bypass the stream, and have no order.
+        self._commits.stream.add_committed_listener(self._lost_changes.on_committed)
         self.world.add_observer(self)
         self.world.watch_engines(self._on_engine_step)
         if self.scenario.cluster.gossip and self._monitor is not None:
@@ -303,7 +305,6 @@ class Simulation:
             self.single_replicas.before_commit(changes, self._clock())
         self.view.committed.commit(changes, self._clock())
         self.view.data.on_committed()
-        self._lost_changes.on_committed(changes, index)
         for observer in self._observers:
             observer.on_committed(changes)
         self._stuck_updates.on_committed()
