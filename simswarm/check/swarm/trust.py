@@ -74,7 +74,7 @@ class NodesTrustEachOther(HistoryInvariant):
                 self._has_rotated = True
 
     def check_unauthenticated_message(self, source: Host, target: Host) -> None:
-        """Check that the receiver of an unauthenticated message trusts the sender's certificate."""
+        """Check that both ends of an unauthenticated message trust each other's certificates."""
         nodes = self._history.nodes
         if (
             (self.has_lost_state and self._has_rotated)
@@ -82,8 +82,13 @@ class NodesTrustEachOther(HistoryInvariant):
             or get_node_id(target) not in nodes
         ):
             return
-        chain = source.port.chain
-        trust = target.port.trust
+        self._check_accepts(target, source)
+        # A sender that rejects the receiver's certificate doesn't present its own.
+        self._check_accepts(source, target)
+
+    def _check_accepts(self, verifier: Host, peer: Host) -> None:
+        chain = peer.port.chain
+        trust = verifier.port.trust
         if not chain or not trust:
             return  # one of them has just joined and is about to use its certificate
         try:
@@ -91,7 +96,7 @@ class NodesTrustEachOther(HistoryInvariant):
             verify(chain, trust, get_validity_period(chain)[1])
         except Untrusted as error:
             self.fail(
-                f"{target.name} does not accept the certificate of {source.name}: {error.message}"
+                f"{verifier.name} does not accept the certificate of {peer.name}: {error.message}"
             )
 
 
