@@ -17,8 +17,7 @@ from simswarm.cli.seed_trial import SeedSummary, estimate_percent, summarize_see
 from simswarm.cli.state import state
 
 if TYPE_CHECKING:
-    from multiprocessing.shared_memory import SharedMemory
-
+    from simswarm.parallel.executor import SharedMemory
     from simswarm.parallel.user_function import PackedStrategy
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
@@ -71,10 +70,7 @@ def start_seed_workers(
         seeds: The seeds, in the order in which they begin.
         length: The simulated time that a run is expected to last, in nanoseconds.
     """
-    from multiprocessing.shared_memory import SharedMemory
-
-    from simswarm.interpreter import safe_multiprocessing
-    from simswarm.parallel.executor import count_available_cores, create_process_pool
+    from simswarm.parallel.executor import count_available_cores, create_process_pool, share_memory
 
     workers = SeedWorkers()
     count = min(count_available_cores(), len(seeds))
@@ -85,10 +81,7 @@ def start_seed_workers(
         try:
             # Ctrl-C in the middle of the start would leave a worker that nothing knows of.
             with defer_interrupts(lambda *_: None), suppress(OSError, RuntimeError):
-                with safe_multiprocessing():  # Shared memory starts the resource tracker.
-                    workers.percentages = SharedMemory(create=True, size=max(seeds) + 1)
-                cleanup.callback(workers.percentages.unlink)
-                cleanup.callback(workers.percentages.close)
+                workers.percentages = cleanup.enter_context(share_memory(max(seeds) + 1))
                 pool = create_process_pool(count, fork=state.owns_process, imports_main=False)
                 cleanup.callback(pool.shutdown, wait=False)
                 portable = _remove_strategy_function(scenario)

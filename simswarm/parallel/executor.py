@@ -24,10 +24,11 @@ import signal
 import sys
 import threading
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
 from multiprocessing.connection import wait
 from multiprocessing.context import BaseContext
+from multiprocessing.shared_memory import SharedMemory as SharedMemory
 from types import ModuleType, TracebackType
 from typing import Any, TypeVar
 
@@ -234,6 +235,18 @@ def create_process_pool(
     context.set_forkserver_preload(["simswarm.analysis.sweep.job"])
     pool = _SafePathProcessPool(count, context)
     return Workers(pool, count) if imports_main else _WorkersWithoutMainModule(pool, count)
+
+
+@contextlib.contextmanager
+def share_memory(size: int) -> Iterator[SharedMemory]:
+    """Yield `size` zero bytes that the local workers can change, if a job passes them along."""
+    with safe_multiprocessing():  # Shared memory starts the resource tracker.
+        memory = SharedMemory(create=True, size=size)
+    try:
+        yield memory
+    finally:
+        memory.close()
+        memory.unlink()
 
 
 def _init_worker() -> None:

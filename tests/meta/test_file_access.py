@@ -28,6 +28,7 @@ OTHER_WRITERS = {
     "cli/__init__.py": ({"open"}, "os.devnull"),
     "cli/state.py": ({"os.open"}, "os.devnull"),
     "live/watchdog.py": ({"os.open"}, "os.devnull"),
+    "parallel/executor.py": ({"unlink"}, "a block of shared memory"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
     "lab/grading/sandbox.py": (
         {"mkdir", "chmod", "symlink_to", "shutil.copytree", "shutil.copyfile"},
