@@ -68,8 +68,9 @@ cluster: {FAST}
 events:
   - {{id: pause, at: 500ms, pause: leader, for: 3500ms}}
   - {{id: cut, at: 5s, partition: [[leader], [followers, workers]], for: 4s}}
-  - {{id: noise, at: 9500ms, link: {{from: managers, to: all, latency: 30ms}}, for: 1s}}
-  - {{id: create, at: 10s, docker: "service create --name web --replicas 2 shop/web:1"}}
+  # The old leader returns with a higher term, and the election that follows would fail a command.
+  - {{id: noise, at: 17500ms, link: {{from: managers, to: all, latency: 30ms}}, for: 1s}}
+  - {{id: create, at: 18s, docker: "service create --name web --replicas 2 shop/web:1"}}
 expect:
   - {{name: after the pause, leader_elected: {{after: pause, within: 20s}}}}
   - {{name: after the cut, leader_elected: {{after: cut, within: 20s}}}}
