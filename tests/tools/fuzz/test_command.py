@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:a247d75721e25a94bc449dbfb901de92d2e8eb4cbd3cc15c12d55ad6b5637d7e"
+DIGEST = "sha256:a1c95139a91878832321f3ecbdf31edbab847244d3be4e26a1f7897735eeb046"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1
