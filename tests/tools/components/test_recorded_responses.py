@@ -35,7 +35,7 @@ AFTERWARDS = ('"start_seconds":0.03', '"start_seconds":0.031')
 OTHER_LOT = ('"t22"', '"t22-a"')
 """Equally empty nodes are drawn by a task's id."""
 CHANCE = {
-    **dict.fromkeys((644, 646, 650, 690, 730), LATE),
+    **dict.fromkeys((644, 646, 650, 690, 730, 744), LATE),
     222: AFTERWARDS,
     1060: OTHER_LOT,
 }
