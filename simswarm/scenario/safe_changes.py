@@ -31,6 +31,8 @@ from simswarm.worlds.sim.machine.known_images import find_known_image
 
 _START_MARGIN = 3
 """The multiple of the start-up time to allow for. The audit's slow-start experiment uses twice."""
+MAX_TESTED_ATTEMPTS = 50
+"""The largest `restart_policy.max_attempts` that the audit uses up in an experiment."""
 
 
 class Risk(Enum):

@@ -1,8 +1,9 @@
 """Obey the hints for numbered scenarios that fail, and count those that then pass.
 
-    python -m tests.advice stateless|any [--failures 100] [--first 0]
+    python -m tests.advice stateless|any|referrals [--failures 100] [--first 0]
 
-A violation is printed with its scenario, which `simswarm run` accepts as it is.
+`referrals` follows the hints that name `audit`. A violation is printed with its scenario, which
+`simswarm run` accepts as it is.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import sys
 from itertools import islice
 
 from tests.advice.obeying import obey_numbered_failures
+from tests.advice.referrals import follow_numbered_referrals
 from tests.advice.scenarios import generate_any_scenario, generate_stateless_release
 
 GENERATORS = {"stateless": generate_stateless_release, "any": generate_any_scenario}
@@ -22,10 +24,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("kind", choices=GENERATORS)
+    parser.add_argument("kind", choices=[*GENERATORS, "referrals"])
     parser.add_argument("--failures", type=int, default=100, help="number of failing scenarios")
     parser.add_argument("--first", type=int, default=0, help="number of the first scenario")
     options = parser.parse_args()
+    if options.kind == "referrals":
+        return count_helpful_referrals(options.first, options.failures)
     failures = obey_numbered_failures(GENERATORS[options.kind], options.first)
     repaired = violations = 0
     for number, scenario, outcome in islice(failures, options.failures):
@@ -37,6 +41,17 @@ def main() -> int:
             print(f"  {violation}\n  {json.dumps(scenario)}")
     print(f"{repaired} of {options.failures} pass after at most 3 hints; {violations} violations")
     return 1 if violations else 0
+
+
+def count_helpful_referrals(first: int, count: int) -> int:
+    helpful = 0
+    for number, scenario, has_helped in islice(follow_numbered_referrals(first), count):
+        print(
+            number, "helps" if has_helped else f"doesn't help: {json.dumps(scenario)}", flush=True
+        )
+        helpful += has_helped
+    print(f"{helpful} of {count} referrals lead to a fix")
+    return 0 if helpful >= 0.9 * count else 1
 
 
 if __name__ == "__main__":

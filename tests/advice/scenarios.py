@@ -24,6 +24,20 @@ def generate_any_scenario(random: Random) -> Scenario:
     return build_scenario(random, traits, event)
 
 
+def generate_lasting_failure(random: Random) -> Scenario:
+    """Return an outage after which `web` lacks its data, or has used up its restart attempts."""
+    has_data = random.random() < 0.5
+    scenario = build_scenario(random, ["data"] if has_data else [], "outage")
+    if has_data:
+        return scenario
+    policy = {"max_attempts": random.randint(1, 4), **random.choice([{}, {"window": "2m"}])}
+    scenario["stack"]["services"]["web"]["deploy"]["restart_policy"] = policy
+    scenario["cluster"]["workers"] = 4  # The replacement goes to a node that must pull the image.
+    scenario["events"].insert(0, {"at": "1s", "registry": {"down": True}, "for": "1m"})
+    scenario["expect"] = [{"converged": {"after": "16s", "within": "90s"}}]
+    return scenario
+
+
 def build_scenario(random: Random, traits: list[str], event: str) -> Scenario:
     """Return a scenario with random settings around the given traits and kind of event."""
     behavior = {

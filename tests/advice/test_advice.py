@@ -9,6 +9,7 @@ import pytest
 
 from simswarm.scenario.safe_changes import Safety
 from tests.advice.obeying import obey_numbered_failures
+from tests.advice.referrals import follow_numbered_referrals
 from tests.advice.scenarios import build_scenario, generate_any_scenario, generate_stateless_release
 
 pytestmark = pytest.mark.slow
@@ -30,6 +31,12 @@ def test_no_order_does_harm_or_repeats(count):
     outcomes = list(generate_outcomes(generate_any_scenario, count))
     assert [violation for outcome in outcomes for violation in outcome.violations] == []
     assert sum(bool(outcome.hints) for outcome in outcomes) >= count / 3
+
+
+@pytest.mark.parametrize("count", [2, pytest.param(20, marks=pytest.mark.soak)])
+def test_nine_of_ten_referrals_to_the_audit_lead_to_a_fix(count):
+    referrals = islice(follow_numbered_referrals(), count)
+    assert sum(has_helped for _, _, has_helped in referrals) >= 0.9 * count
 
 
 @pytest.mark.parametrize(

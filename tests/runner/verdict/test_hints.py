@@ -22,8 +22,8 @@ DOWNTIME = {"availability": {"service": "web", "max_downtime": "12s"}}
 FAILED_REQUESTS = {"availability": {"flow": "web", "failed_requests": 12}}
 DATA_KEPT = {"data_kept": {"service": "api"}}
 SECOND_REPLICA = (
-    "Run a second replica of api, if the containers keep no state: set `replicas: 2` under "
-    "`deploy`."
+    "Run a second replica of api, if two can safely run at once (no state, no scheduled jobs): "
+    "set `replicas: 2` under `deploy`."
 )
 
 
@@ -126,6 +126,7 @@ def test_a_failure_with_another_cause_or_remedy_gets_no_hint(api, expectation, e
 
 
 AUDIT = "For a tested fix, run: simswarm audit"
+NEEDS_REPLICATION = "No other setting helps; only a program that replicates its data would."
 # A bare pin is never ordered: with `start-first`, the next deploy has two writers or stays pending.
 PIN = "A placement constraint keeps a task with its volume, but can do harm on its own."
 ADD_VOLUME = "Back up api, and restore the backup into a named volume at /var/lib/postgresql/data."
@@ -248,7 +249,7 @@ def test_the_hints_follow_the_verdicts_and_name_the_line_of_the_limit(
     place = f"at s.yaml:{len(text.splitlines())}"
     data, outage = capsys.readouterr().out.partition(f"{place}\n")[2].splitlines()[:2]
     assert data == f"  hint  The data of api was left behind. {PIN} {AUDIT} s.yaml"
-    assert outage.endswith(f"raise the limit {place}. {AUDIT} s.yaml")
+    assert outage.endswith(f"raise the limit {place}. {NEEDS_REPLICATION}")
 
 
 def test_the_browser_says_that_audit_needs_an_installation(tmp_path, monkeypatch, capsys):
@@ -285,7 +286,53 @@ def test_no_deadline_is_met_at_the_expense_of_data(deploy, within, explanation):
     scenario = build_scenario(POSTGRES | VOLUME | {"deploy": deploy}, deadline)
     hint = run_for_hints(scenario)["slow-phase"]
     assert explanation in hint
-    assert hint.endswith(f"{AUDIT} STACK")
+    assert hint.endswith("No other setting helps; only a longer deadline would.")
+
+
+@pytest.mark.parametrize(
+    ("managers", "heartbeat", "advice"),
+    [
+        (1, "3s", "but not below 2s; in return, short outages move tasks."),
+        (3, "3s", "move tasks, and a failover can take healthy nodes down."),
+        (1, "2s", "would take healthy nodes down. No other setting helps"),
+    ],
+)
+def test_a_shorter_heartbeat_has_a_floor_and_a_cost(managers, heartbeat, advice):
+    cluster = {"managers": managers, "workers": 2, "dispatcher_heartbeat": heartbeat}
+    deadline = {"converged": {"after": "loss", "within": "4s"}}
+    api = {"deploy": {"restart_policy": {"delay": "0s"}}}
+    hint = run_for_hints(build_scenario(api, deadline, cluster=cluster))["slow-phase"]
+    assert advice in hint
+    assert ("Lower" in hint) == (heartbeat != "2s")
+
+
+def build_scenario_with_restart_limit(policy, **keys):
+    """Return a scenario in which the container of `api` exits twice."""
+    events = [EXIT | {"at": "1s"}, EXIT | {"at": "15s"}]
+    deadline = {"converged": {"after": "16s", "within": "20s"}}
+    return build_scenario({"deploy": {"restart_policy": policy}}, deadline, events=events, **keys)
+
+
+@pytest.mark.parametrize(
+    ("policy", "images", "ending"),
+    [
+        ({}, {}, f"{AUDIT} STACK"),
+        ({"window": "2m"}, {}, "is gone."),
+        ({}, {"api:1": {"exit": {"after": "12s", "code": 1}}}, "that keeps running would."),
+    ],
+)
+def test_a_restart_limit_is_named_if_swarm_has_given_up(policy, images, ending):
+    scenario = build_scenario_with_restart_limit({"max_attempts": 1} | policy, images=images)
+    if images:
+        scenario |= {"events": [], "expect": [{"converged": {"after": "40s", "within": "5s"}}]}
+    hint = run_for_hints(scenario)["restart-limit"]
+    assert "api, which reached `restart_policy.max_attempts` (1)" in hint
+    assert hint.endswith(ending)
+
+
+def test_a_restart_limit_that_was_not_reached_is_not_named():
+    policy = {"max_attempts": 1, "condition": "none"}
+    assert run_for_hints(build_scenario_with_restart_limit(policy)) == {}
 
 
 @pytest.mark.slow

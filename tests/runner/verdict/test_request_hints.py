@@ -64,7 +64,11 @@ def test_only_the_missing_setting_is_ordered():
 
 
 @pytest.mark.parametrize(
-    ("web", "ending"), [({}, ", if the containers keep no state."), ({"state": "none"}, ".")]
+    ("web", "ending"),
+    [
+        ({}, ", if two can safely run at once (no state, no scheduled jobs)."),
+        ({"state": "none"}, "."),
+    ],
 )
 def test_start_first_has_a_condition_unless_the_service_is_known_to_be_stateless(web, ending):
     hint = read_hints(build_scenario(CHECKED, applications={"web": web}))
@@ -88,7 +92,7 @@ def test_downtime_gets_the_same_remedy_without_traffic():
 def test_an_unsafe_overlap_is_explained_instead_of_ordered(web, reason):
     hint = read_hints(build_scenario(web))
     assert reason in hint
-    assert "simswarm audit" in hint
+    assert "No other setting helps; only a" in hint
     assert "start-first" not in hint
     assert "replicas: 2" not in hint
 
@@ -98,14 +102,70 @@ def test_an_unsafe_overlap_is_explained_instead_of_ordered(web, reason):
     [
         ({}, "Add `traefik.swarm.lbswarm=true` to"),
         ({"labels": [PORT_LABEL, "traefik.docker.network=x"]}, "`traefik.docker.lbswarm=true`"),
-        ({"labels": [PORT_LABEL, STICKY_LABEL]}, "web has sticky sessions. For a tested fix"),
-        ({"endpoint_mode": "dnsrr"}, "`dnsrr`. For a tested fix"),
+        ({"labels": [PORT_LABEL, STICKY_LABEL]}, "web has sticky sessions. No other setting"),
+        ({"endpoint_mode": "dnsrr"}, "`dnsrr`. No other setting"),
     ],
 )
 def test_traefik_is_told_to_use_the_virtual_ip_only_where_that_works(deploy, advice):
     hint = read_hints(build_proxied_scenario(deploy))
     assert advice in hint
     assert ("lbswarm" in hint) == ("lbswarm" in advice)
+
+
+def build_proxied_outage(fault):
+    """Return a scenario in which a fault hits w1, which runs one of two replicas behind Traefik."""
+    on_workers = {"replicas": 2, "placement": {"constraints": ["node.role == worker"]}}
+    scenario = build_proxied_scenario(on_workers)
+    scenario["cluster"]["workers"] = 2
+    scenario["traffic"][0]["entry"] = "m1"
+    limit = {"flow": "users", "failed_requests": 10, "during": "0s..50s"}
+    return scenario | {"events": [{"at": "5s"} | fault], "expect": [{"availability": limit}]}
+
+
+@pytest.mark.parametrize("fault", [{"crash": "w1"}, {"partition": [["w1"]]}])
+def test_a_stale_list_gets_the_same_remedy_whatever_removed_the_task(fault):
+    scenario = build_proxied_outage(fault)
+    order = "traefik.swarm.lbswarm=true"
+    assert f"Add `{order}`" in read_hints(scenario)
+    scenario["stack"]["services"]["web"]["deploy"]["labels"].append(order)
+    assert simswarm.run(scenario).verdict == "pass"
+
+
+def test_requests_that_fail_at_a_running_task_are_not_blamed_on_the_list():
+    scenario = build_proxied_outage({"partition": [["w1"]], "for": "4s"})
+    scenario["traffic"][0]["timeout"] = "1s"
+    scenario["expect"][0]["availability"]["failed_requests"] = 0
+    assert read_hints(scenario) == ""
+
+
+def build_scenario_with_rollback(deploy, **keys):
+    events = [RELEASE, {"at": "30s", "rollback": "web"}]
+    web = CHECKED | {"deploy": deploy}
+    return build_scenario(web, events=events, applications={"web": {"state": "none"}}, **keys)
+
+
+@pytest.mark.parametrize(
+    ("deploy", "order"),
+    [
+        (START_FIRST, "rollback_config: {order: start-first}"),
+        (
+            {"replicas": 2, "rollback_config": {"parallelism": 0}},
+            "rollback_config: {parallelism: 1}",
+        ),
+    ],
+)
+def test_a_rollback_that_lost_requests_gets_the_settings_of_its_own_section(deploy, order):
+    scenario = build_scenario_with_rollback(deploy)
+    hint = read_hints(scenario)
+    assert f"`{order}`" in hint
+    assert "update_config" not in hint
+    assert simswarm.run(apply_order(scenario, order)).verdict == "pass"
+
+
+def test_a_rollback_is_not_blamed_for_the_outage_of_a_broken_release():
+    images = {"web:2": {"exit": {"after": "15s", "code": 1}}}
+    deploy = START_FIRST | {"restart_policy": {"delay": "30s"}}
+    assert "rollback_config" not in read_hints(build_scenario_with_rollback(deploy, images=images))
 
 
 @pytest.mark.parametrize(("volumes", "is_ordered"), [([], True), (["data:/data"], False)])
@@ -115,7 +175,7 @@ def test_a_paused_update_is_told_to_roll_back_unless_it_has_data(volumes, is_ord
     hint = read_hints(scenario)
     assert hint.startswith("The update of web paused")
     assert ("`update_config: {failure_action: rollback}`" in hint) == is_ordered
-    assert ("simswarm audit" in hint) != is_ordered
+    assert ("only a corrected release" in hint) != is_ordered
 
 
 def test_a_release_that_crashes_late_rolls_back_with_the_advised_monitor():

@@ -31,6 +31,7 @@ from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_in_failover,
 )
+from simswarm.scenario.safe_changes import MAX_TESTED_ATTEMPTS
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.manager.scheduler.spread import parse_preference_levels
@@ -47,10 +48,6 @@ START_TIMES = (SECOND, MINUTE)
 """The alternative start-up times to test when a service's start-up time is only assumed."""
 WINDOW: Duration = 2 * MINUTE
 """The longest `restart_policy.window` that the audit tests."""
-MAX_TESTED_ATTEMPTS = 50
-"""The largest `restart_policy.max_attempts` for which the audit tests what happens when all restart
-attempts are used up.
-"""
 _MAX_ATTEMPTS_WITH_WINDOW = 10
 CAPACITY_SEEDS = (1, 2, 3)
 """The seeds for experiments whose result depends on the placement of all tasks."""

@@ -5,7 +5,7 @@
 
 Invariants:
     I1. A hint orders a change only if `scenario/safe_changes.py` allows it. Otherwise it explains,
-        and names `audit`, which tests its fixes.
+        and says what would help. It names `audit` only if that has a fix for this failure.
     I2. No hint orders a pin, and a new volume comes with its backup.
     I3. A hint orders only settings that are missing, so it doesn't repeat once it is followed.
 

@@ -12,8 +12,10 @@ from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.left_data import advise_on_left_data
 from simswarm.runner.verdict.hints.lossy_updates import advise_on_lossy_updates
 from simswarm.runner.verdict.hints.missing_rollbacks import advise_on_missing_rollbacks
+from simswarm.runner.verdict.hints.restart_limits import advise_on_restart_limits
 from simswarm.runner.verdict.hints.single_replicas import advise_on_single_replicas
 from simswarm.runner.verdict.hints.slow_phases import advise_on_slow_phases
+from simswarm.runner.verdict.hints.stale_proxies import advise_on_stale_proxies
 from simswarm.runner.verdict.hints.two_writers import advise_on_two_writers
 from simswarm.runner.verdict.hints.wording import fits_in_hint, refer_to_audit
 from simswarm.runner.verdict.remark import Remark
@@ -24,8 +26,10 @@ SUBJECTS = (
     ("pin-data", advise_on_left_data),
     ("two-writers", advise_on_two_writers),
     ("single-replica", advise_on_single_replicas),
+    ("restart-limit", advise_on_restart_limits),
     ("no-rollback", advise_on_missing_rollbacks),
     ("lossy-update", advise_on_lossy_updates),
+    ("stale-proxy", advise_on_stale_proxies),
     ("slow-phase", advise_on_slow_phases),
 )
 """The code of each hint, and the function that yields its statements, in the order of a report."""

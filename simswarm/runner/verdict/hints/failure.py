@@ -12,10 +12,13 @@ from simswarm.runner.expectations.checker import ExpectationChecker, Expectation
 from simswarm.runner.state.committed import CommittedState, NodeFacts, ServiceFacts
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node, host_ports
+from simswarm.scenario.model import expect
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.safe_changes import Risk, Safety, assess_safety
+from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import NodeDescription
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
 
 @dataclass(frozen=True)
@@ -56,6 +59,16 @@ class Failure:
         ]
 
     @cached_property
+    def losses(self) -> list[tuple[Instant, RequestOutcome]]:
+        """The time and the root cause of each failed request that counts for one of `checkers`."""
+        causes = self.run.simulation.view.requests.root_causes
+        return [
+            (request.t_ns, causes[request.get("request")])
+            for checker in self.checkers
+            for request in self.requests[checker]
+        ]
+
+    @cached_property
     def services_with_data(self) -> list[str]:
         """The names of the services that keep data."""
         services = self.committed.services.values()
@@ -64,6 +77,17 @@ class Failure:
     def has_worked(self, flow: str) -> bool:
         """Return True if any request of a flow has succeeded."""
         return flow in self.run.simulation.view.requests.last_services
+
+    def depends_on(self, service: str) -> bool:
+        """Return True if one of `checkers` needs the tasks of a service to run."""
+        for checker in self.checkers:
+            match checker.check:
+                case expect.Converged(service=services) if services is None or service in services:
+                    return True
+                case expect.UpdateReaches() | expect.Running() | expect.Availability():
+                    if checker.check.service == service:
+                        return True
+        return any(cause.callee == service for _, cause in self.losses)
 
     def assess(self, service: ServiceFacts) -> Safety:
         """Assess the spec that the user has written last, even if Swarm has rolled it back."""

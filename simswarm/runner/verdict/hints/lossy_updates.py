@@ -1,9 +1,10 @@
-"""Advises on an update that lost requests, with the steps of `docs/how-to/deploy.md`."""
+"""Advises on an update or rollback that lost requests, as `docs/how-to/deploy.md` does."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from typing import Literal, TypeAlias
 
 from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.state.committed import ServiceFacts
@@ -11,20 +12,23 @@ from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.runner.verdict.assumptions import find_image_entries
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.single_replicas import order_second_replica
-from simswarm.runner.verdict.hints.wording import find_obstacle, format_condition, refer_to_audit
+from simswarm.runner.verdict.hints.wording import describe_way_out, find_obstacle, format_condition
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.programs.containers import has_health_check
-from simswarm.scenario.programs.traefik.backends import Discovered, find_only_port
-from simswarm.scenario.programs.traefik.settings import Provider
+from simswarm.scenario.programs.traefik.backends import find_only_port
 from simswarm.scenario.safe_changes import Risk, choose_start_period
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import STOP_GRACE
 from simswarm.worlds.sim.traffic.requests import REFUSED, RESET, RequestOutcome
 
 AFTERMATH = 15 * SECOND
-"""The time after an update in which old tasks still stop, and Traefik still uses them."""
+"""The time after an update in which old tasks still stop."""
 MAX_IMAGES = 3
 """The number of entries for `images` that fit in a hint."""
+
+_Operation: TypeAlias = Literal["update", "rollback"]
 
 
 def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
@@ -32,7 +36,7 @@ def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
     changes = [record for record in failure.run.world.trace if record.kind == "service.update"]
     if not changes:
         return
-    losses: defaultdict[str, list[RequestOutcome]] = defaultdict(list)
+    losses: defaultdict[tuple[str, _Operation], list[RequestOutcome]] = defaultdict(list)
     for t, cause in _list_losses(failure):
         own = [
             change
@@ -46,37 +50,53 @@ def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
             continue
         is_node_down = cause.culprit in ("entry_down", "target_down")
         if not is_node_down and not failure.history.find_lost_replica(cause.callee, t):
-            losses[cause.callee].append(cause)
-    for name, causes in losses.items():
+            losses[cause.callee, _find_operation(own, failure)].append(cause)
+    for (name, operation), causes in losses.items():
         if service := failure.committed.services_by_name.get(name):
-            yield from _LossyUpdate(service, causes, failure).advise()
+            yield from _LossyUpdate(service, operation, causes, failure).advise()
 
 
 def _list_losses(failure: Failure) -> Iterator[tuple[Instant, RequestOutcome]]:
     """Yield the time and the root cause of each failed request."""
-    causes = failure.run.simulation.view.requests.root_causes
+    yield from failure.losses
     for checker in failure.checkers:
-        for request in failure.requests[checker]:
-            yield request.t_ns, causes[request.get("request")]
         if isinstance(checker, AvailabilityChecker):
             # Without traffic, downtime stands for the requests that it would have lost.
             for service, since in checker.long_outages:
                 yield since, RequestOutcome(callee=service, is_callee_down=True)
 
 
+def _find_operation(changes: Sequence[TraceRecord], failure: Failure) -> _Operation:
+    """Return the operation to blame for a loss after some changes of a service's update state."""
+    starts = [change for change in changes if change.get("to") in ("updating", "rollback_started")]
+    if not starts or starts[-1].get("to") == "updating":
+        return "update"
+    counts = failure.history.services[starts[-1].get("service")].counts
+    healthy = [count.healthy for count in counts if count.t <= starts[-1].t_ns]
+    # A rollback that finds the service down only ends the outage of a broken release.
+    return "rollback" if any(healthy[-1:]) else "update"
+
+
 class _LossyUpdate:
-    """Finds the remedies for the requests that the updates of one service have lost."""
+    """Finds the remedies for the requests that one service has lost in updates or rollbacks."""
 
     def __init__(
-        self, service: ServiceFacts, causes: Sequence[RequestOutcome], failure: Failure
+        self,
+        service: ServiceFacts,
+        operation: _Operation,
+        causes: Sequence[RequestOutcome],
+        failure: Failure,
     ) -> None:
         self._service = service
         self._name = service.name
+        self._operation = operation
         self._failure = failure
         self._scenario = failure.run.scenario
         self._flows = failure.run.simulation.inferred.flows
         self._safety = failure.assess(service)
-        self._spec = self._safety.spec
+        self._spec = spec = self._safety.spec
+        if operation == "rollback":  # A rollback is an update with the settings of its own section.
+            self._safety = self._safety._replace(spec=replace(spec, update=spec.rollback))
         self._unaccepted = [cause for cause in causes if not cause.task]
         self._dropped = [cause for cause in causes if cause.task and cause.error == RESET]
         self._was_down = any(cause.is_callee_down for cause in self._unaccepted)
@@ -87,34 +107,32 @@ class _LossyUpdate:
         safety = self._safety
         if safety.starts_first and safety.storage.is_exclusive:
             # Each remedy would prolong the time with two writers.
-            yield from self._refer(f"As {name} keeps data, its old task must stop first.")
+            yield f"As {name} keeps data, its old task must stop first."
+            yield describe_way_out(Risk.DATA)
             return
         is_on_host_port = any(
             flow.via == "host" and (flow.through or flow.service) == name for flow in self._flows
         )
         if is_on_host_port and any(not cause.caller for cause in self._unaccepted):
-            reason = "closes during its update; a port in ingress mode stays open"
-            yield from self._refer(f"The host port of {name} {reason}.")
+            yield f"The host port of {name} closes during its {self._operation}."
+            yield describe_way_out(Risk.HOST_PORT)
             return
         if self._was_down and not safety.starts_first and self._service.desired == 1:
-            stopped = f"The update of {name} stopped its only task first."
+            stopped = f"The {self._operation} of {name} stopped its only task first."
             match self._choose_spare_task():
                 case Risk() as risk:
                     reason = f"As {name} {risk.value}, the new one can't safely start earlier."
-                    yield from self._refer(f"{stopped} {reason}")
+                    yield f"{stopped} {reason}"
+                    yield describe_way_out(risk)
                     return
                 case order:
                     yield f"{stopped} {order}"
         elif self._was_down and safety.stops_all_at_once(self._service.desired):
-            keys = "`update_config: {parallelism: 1}`"
-            yield f"The update stopped all tasks at once. Set {keys} under `deploy` of {name}."
+            stopped = f"The {self._operation} stopped all tasks at once."
+            keys = f"`{self._operation}_config: {{parallelism: 1}}`"
+            yield f"{stopped} Set {keys} under `deploy` of {name}."
         yield from self._advise_on_health()
-        yield from self._advise_on_proxy()
         yield from self._advise_on_shutdown()
-
-    def _refer(self, explanation: str) -> Iterator[str]:
-        yield explanation
-        yield refer_to_audit(self._scenario)
 
     def _choose_spare_task(self) -> str | Risk:
         """Order a task that serves while the only one is replaced, or return the obstacle."""
@@ -122,7 +140,7 @@ class _LossyUpdate:
         has_room = self._failure.has_room(service, 2, self._failure.list_nodes(service))
         risks = self._safety.list_start_first_risks(has_room=has_room)
         if (obstacle := find_obstacle(risks)) is None:
-            keys = "`update_config: {order: start-first}`"
+            keys = f"`{self._operation}_config: {{order: start-first}}`"
             return f"Set {keys} under `deploy` of {self._name}{format_condition(risks)}."
         # The second replica must also find room while a node is down.
         has_room = self._failure.has_room(service, 2, self._failure.list_nodes(service)[1:])
@@ -143,7 +161,8 @@ class _LossyUpdate:
         if self._safety.state is Risk.DATA:
             # A new health check restarts the tasks, and hides them from peers until it passes.
             reason = "count as ready before they listen, because they have no health check"
-            yield from self._refer(f"New tasks of {self._name} {reason}.")
+            yield f"New tasks of {self._name} {reason}."
+            yield "Adding one restarts the tasks, so back up their data first."
             return
         targets = (port.target for port in (spec.endpoint.ports if spec.endpoint else ()))
         port = find_only_port(spec) or next(targets, 80)
@@ -153,28 +172,6 @@ class _LossyUpdate:
             f"New tasks count as ready before they listen. Give {self._name} a health check that "
             f"suits its image, such as `healthcheck: {keys}`."
         )
-
-    def _advise_on_proxy(self) -> Iterator[str]:
-        name = self._name
-        for proxy in dict.fromkeys(cause.caller for cause in self._unaccepted):
-            if (provider := self._find_polling_provider(proxy)) is None:
-                continue
-            stale = "Traefik uses stopped tasks until its next poll."
-            match self._safety.choose_virtual_ip_label(provider):
-                case Risk() as risk:
-                    reason = f"It can't use a virtual IP instead, as {name} {risk.value}."
-                    yield from self._refer(f"{stale} {reason}")
-                case label:
-                    yield f"{stale} Add `{label}=true` to `deploy.labels` of {name}."
-
-    def _find_polling_provider(self, proxy: str) -> Provider | None:
-        """Return the settings of a Traefik that polls for the tasks; None for any other caller."""
-        if (poller := self._failure.run.simulation.inferred.find_poller(proxy)) is None:
-            return None
-        polling = poller.configure(poller.service.spec)
-        backend = polling.classify(self._spec)
-        is_polled = isinstance(backend, Discovered) and not backend.uses_virtual_ip
-        return polling.provider if is_polled else None
 
     def _advise_on_shutdown(self) -> Iterator[str]:
         scenario = self._scenario

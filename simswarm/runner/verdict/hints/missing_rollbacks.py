@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.runner.expectations.checker import ExpectationChecker
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import refer_to_audit
-from simswarm.scenario.model import Scenario, expect
+from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 
 
@@ -32,13 +30,13 @@ def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
             keys = f"`update_config: {{failure_action: rollback, monitor: {monitor}}}`"
         else:
             continue
-        if not any(_depends_on(checker, name, failure) for checker in failure.checkers):
+        if not failure.depends_on(name):
             continue
         if failure.assess(service).may_roll_back:
             yield f"{cause} To roll back instead, set {keys} under `deploy` of {name}."
         else:
             yield f"{cause} Rolling back is unsafe: the old version might damage the new data."
-            yield refer_to_audit(scenario)
+            yield "No setting helps; only a corrected release would."
 
 
 def _find_needed_monitor(service: ServiceFacts, scenario: Scenario) -> Duration | None:
@@ -51,13 +49,3 @@ def _find_needed_monitor(service: ServiceFacts, scenario: Scenario) -> Duration 
     needed = get_duration_upper_bound(crash.after) + 20 * SECOND
     present = spec.update and spec.update.monitor
     return needed if needed > (present or 0) else None
-
-
-def _depends_on(checker: ExpectationChecker, name: str, failure: Failure) -> bool:
-    match checker.check:
-        case expect.Converged(service=services):
-            return services is None or name in services
-        case expect.UpdateReaches() | expect.Running() | expect.Availability():
-            callees = (request.get("callee") for request in failure.requests[checker])
-            return checker.check.service == name or name in callees
-    return False

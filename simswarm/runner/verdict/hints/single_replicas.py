@@ -10,10 +10,10 @@ from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.checker import ExpectationChecker
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import (
+    describe_way_out,
     find_obstacle,
     format_condition,
     list_briefly,
-    refer_to_audit,
 )
 from simswarm.scenario.grammar.quantities import WHOLE, Portion
 from simswarm.scenario.model.expect import Availability, Running
@@ -52,7 +52,7 @@ def advise_on_single_replicas(failure: Failure) -> Iterator[str]:
         elif not others or service.is_per_node:
             confined.append(name)
         elif obstacle := find_obstacle(risks):
-            yield f"As {name} {obstacle.value}, more replicas need a test."
+            yield f"As {name} {obstacle.value}, a second replica may need a node of its own."
         else:
             scalable[tuple(risks)].append(name)
     for shared_risks, group in scalable.items():
@@ -62,8 +62,7 @@ def advise_on_single_replicas(failure: Failure) -> Iterator[str]:
         places = _format_places(checkers, failure.run.scenario.file)
         reasons = _format_reasons(stateful, confined)
         yield f"As {reasons}, the outage is expected: raise the limit {places}."
-    if sum(map(len, scalable.values())) < len(nodes):
-        yield refer_to_audit(failure.run.scenario)
+        yield describe_way_out(Risk.DATA) if stateful else "Only a task on another node avoids it."
 
 
 def order_second_replica(names: str, risks: Sequence[Risk]) -> str:

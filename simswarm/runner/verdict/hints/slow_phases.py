@@ -18,10 +18,10 @@ from simswarm.runner.state.waits import Wait
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import list_briefly, refer_to_audit
+from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.agent.container import get_stop_grace_period
-from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import restart_delay
 from simswarm.swarm.manager.orchestrator.updates import DEFAULT_CONFIG, is_paused, is_rolling_back
@@ -32,6 +32,10 @@ from simswarm.worlds.sim.distributions import U32, Distribution, format_distribu
 from simswarm.worlds.sim.machine.health import get_probe_intervals
 from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 
+MIN_HEARTBEAT = 2 * SECOND
+"""The shortest period that a hint orders. With 1 s, most failovers take a healthy node down."""
+_NO_SETTING = "No other setting helps; only a longer deadline would."
+
 
 class _Remedy(NamedTuple):
     """The words before and after the names of the services to which a remedy applies."""
@@ -40,7 +44,7 @@ class _Remedy(NamedTuple):
     ending: str | None = None
     """None if the action is a whole sentence that names no service."""
     is_safe: bool = True
-    """False if the words only explain, because the change would endanger data."""
+    """False if the words only explain, because the change would endanger data or nodes."""
 
 
 def _is_explained_by_quirk(result: ExpectationResult) -> bool:
@@ -67,18 +71,20 @@ def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
             # Only a long wait that still lasts can be what kept Swarm from getting there.
             periods = _select_last_phase(periods)
             excess = max(excess, total // 2)
+        options = []
         for key in sorted(result.phases, key=result.phases.__getitem__, reverse=True):
             phase = Phase[key.upper()]
-            advice = _advise(
-                [period for period in periods if period.phase is phase], excess, failure
-            )
-            if not advice:
-                continue
-            if advice not in given:
-                given.add(advice)
-                yield f"'{result.name}' spent {result.phases[key]:.1f} s on {phase.label}."
-                yield from advice
-            break
+            own = [period for period in periods if period.phase is phase]
+            if advice := _advise(own, excess, failure):
+                options.append((phase, result.phases[key], advice))
+        if not options:
+            continue
+        # A safe remedy for a shorter phase is worth more than an explanation of the longest.
+        phase, seconds, advice = min(options, key=lambda option: _NO_SETTING in option[2])
+        if advice not in given:
+            given.add(advice)
+            yield f"'{result.name}' spent {seconds:.1f} s on {phase.label}."
+            yield from advice
 
 
 def _select_last_phase(periods: Sequence[Period]) -> list[Period]:
@@ -111,7 +117,7 @@ def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tu
         for remedy in chosen
     ]
     if not all(remedy.is_safe for remedy in chosen):
-        statements.append(refer_to_audit(failure.run.scenario))
+        statements.append(_NO_SETTING)
     return tuple(statements)
 
 
@@ -127,13 +133,7 @@ def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
         return _shorten_update(wait.phase, service, latest) if is_timer else None
     match wait.phase:
         case Phase.DETECTION if cluster := run.simulation.view.committed.cluster:
-            now = format_duration(cluster.spec.dispatcher_heartbeat)
-            setting = f"`cluster.dispatcher_heartbeat` (now {now})"
-            if failure.services_with_data:
-                names = list_briefly(failure.services_with_data)
-                risk = f"even short outages then endanger the data of {names}"
-                return _Remedy(f"A shorter {setting} would be faster, but {risk}.", is_safe=False)
-            return _Remedy(f"Lower {setting}; in return, short outages move tasks.")
+            return _shorten_detection(cluster.spec.dispatcher_heartbeat, failure)
         case Phase.PLACEMENT if task.status.error:
             if latest.name in failure.services_with_data:
                 reason = f", which may lack its data on a further node: {task.status.error}."
@@ -163,6 +163,21 @@ def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
 def _lower(key: str, value: Duration, cost: str) -> _Remedy | None:
     ending = f" (now {format_duration(value)}); in return, {cost}."
     return _Remedy(f"Lower `{key}` of", ending) if value else None
+
+
+def _shorten_detection(heartbeat: Duration, failure: Failure) -> _Remedy:
+    setting = f"`cluster.dispatcher_heartbeat` (now {format_duration(heartbeat)})"
+    if failure.services_with_data:
+        names = list_briefly(failure.services_with_data)
+        risk = f"even short outages then endanger the data of {names}"
+        return _Remedy(f"A shorter {setting} would be faster, but {risk}.", is_safe=False)
+    if heartbeat <= MIN_HEARTBEAT:
+        return _Remedy(f"A shorter {setting} would take healthy nodes down.", is_safe=False)
+    cost = "short outages move tasks"
+    if len(failure.run.simulation.view.members) > 1:
+        cost += ", and a failover can take healthy nodes down"
+    shortest = format_duration(MIN_HEARTBEAT)
+    return _Remedy(f"Lower {setting}, but not below {shortest}; in return, {cost}.")
 
 
 def _shorten_update(phase: Phase, service: Service, latest: ServiceFacts) -> _Remedy | None:

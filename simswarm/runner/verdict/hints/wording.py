@@ -38,8 +38,28 @@ def find_obstacle(risks: Sequence[Risk]) -> Risk | None:
 
 
 def format_condition(risks: Sequence[Risk]) -> str:
-    """Return the end of an order that is safe only without state; empty for any other order."""
-    return ", if the containers keep no state" if Risk.UNKNOWN_STATE in risks else ""
+    """Return the condition for running two tasks side by side; empty if it is known to be met."""
+    if Risk.UNKNOWN_STATE not in risks:
+        return ""
+    return ", if two can safely run at once (no state, no scheduled jobs)"
+
+
+def describe_way_out(obstacle: Risk) -> str:
+    """Return a sentence that says what would help if an obstacle rules out the usual setting."""
+    match obstacle:
+        case Risk.DATA | Risk.UNKNOWN_STATE:
+            change = "a program that replicates its data"
+        case Risk.HOST_PORT | Risk.HOST_NETWORK:
+            change = "a port in ingress mode"
+        case Risk.LIMIT_PER_NODE | Risk.NO_ROOM:
+            change = "a further node with room for a second replica"
+        case Risk.STICKY_SESSIONS:
+            change = "sessions that every task can serve"
+        case Risk.NO_VIRTUAL_IP:
+            change = "a program that works without `dnsrr`"
+        case Risk.OLD_LABELS:
+            change = "a move to the labels of Traefik 2 or 3"
+    return f"No other setting helps; only {change} would."
 
 
 def refer_to_audit(scenario: Scenario) -> str:

@@ -1,0 +1,49 @@
+"""Advises on a task that Swarm no longer replaces, because it has reached `max_attempts`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.wording import refer_to_audit
+from simswarm.scenario.programs.containers import forecast_service
+from simswarm.scenario.safe_changes import MAX_TESTED_ATTEMPTS
+from simswarm.swarm.manager.orchestrator.restart import get_slot_key
+from simswarm.swarm.manager.orchestrator.tasks import SlotKey
+from simswarm.swarm.model.objects import Task, TaskState
+
+
+def advise_on_restart_limits(failure: Failure) -> Iterator[str]:
+    """Yield the advice for each such service that has made an expectation fail."""
+    scenario = failure.run.scenario
+    for name, service in failure.committed.services_by_name.items():
+        spec = service.service.spec
+        policy = spec.task.restart
+        if policy is None or not policy.max_attempts or service.is_job:
+            continue
+        if not (failure.depends_on(name) and _has_given_up(service, policy.max_attempts)):
+            continue
+        limit = f"`restart_policy.max_attempts` ({policy.max_attempts})"
+        yield f"Swarm has given up on a task of {name}, which reached {limit}."
+        if forecast_service(spec, scenario).exit_code is not None:
+            yield "No setting helps; only a program that keeps running would."
+            continue
+        yield "Without that limit, Swarm keeps trying until the cause of the failures is gone."
+        # The exits that the audit injects may not use up the attempts within a window.
+        if not policy.window and policy.max_attempts <= MAX_TESTED_ATTEMPTS:
+            yield refer_to_audit(scenario)
+
+
+def _has_given_up(service: ServiceFacts, max_attempts: int) -> bool:
+    """Return True if a slot has had its first task and all restarts, and none of them is left."""
+    slots: defaultdict[SlotKey, list[Task]] = defaultdict(list)
+    for task in service.tasks.values():
+        if service.is_current(task):
+            slots[get_slot_key(service.service, task)].append(task)
+    return any(
+        len(tasks) > max_attempts
+        and all(task.desired_state == TaskState.SHUTDOWN for task in tasks)
+        for tasks in slots.values()
+    )

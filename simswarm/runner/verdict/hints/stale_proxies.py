@@ -1,0 +1,86 @@
+"""Advises on a proxy that kept sending requests to a task that was stopped or lost."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.wording import describe_way_out
+from simswarm.scenario.programs.traefik.backends import Discovered
+from simswarm.scenario.programs.traefik.settings import Provider
+from simswarm.scenario.safe_changes import Risk
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
+
+MIN_SHARE = 0.25
+"""The share of the failed requests from which a stale list is worth a hint."""
+
+
+class _Removal(NamedTuple):
+    """The time at which a task was told to stop, or was lost with its node."""
+
+    service: str
+    node: str
+    t: Instant
+
+
+def advise_on_stale_proxies(failure: Failure) -> Iterator[str]:
+    """Yield the remedy for each service that has lost many requests to a proxy's stale list."""
+    removals = _list_removals(failure)
+    stale = Counter(
+        (cause.caller, cause.callee)
+        for t, cause in failure.losses
+        if _went_to_removed_task(cause, t, removals)
+    )
+    for (proxy, name), count in stale.items():
+        service = failure.committed.services_by_name.get(name)
+        if service is None or count < MIN_SHARE * len(failure.losses):
+            continue
+        safety = failure.assess(service)
+        if (provider := _find_polling_provider(proxy, safety.spec, failure)) is None:
+            continue
+        yield "Traefik uses a stopped or lost task until a poll shows that it is gone."
+        match safety.choose_virtual_ip_label(provider):
+            case Risk() as risk:
+                yield f"It can't use a virtual IP instead, as {name} {risk.value}."
+                yield describe_way_out(risk)
+            case label:
+                yield f"Add `{label}=true` to `deploy.labels` of {name}."
+
+
+def _list_removals(failure: Failure) -> list[_Removal]:
+    lost = [
+        _Removal(container.service, container.node, container.lost_at)
+        for container in failure.history.containers.values()
+        if container.lost_at is not None
+    ]
+    return lost + [
+        _Removal(record.get("service"), record.get("assigned"), record.t_ns)
+        for record in failure.run.world.trace
+        if record.kind == "task.state" and record.get("desired") in ("shutdown", "remove")
+    ]
+
+
+def _went_to_removed_task(cause: RequestOutcome, t: Instant, removals: Sequence[_Removal]) -> bool:
+    """Return True if a call went to the place of a former task, although another one was ready."""
+    if not cause.caller or cause.task or cause.is_callee_down or cause.culprit == "starting":
+        return False
+    # The route has no node if the address has already left the peer table.
+    return any(
+        removal.service == cause.callee and cause.route.node in ("", removal.node)
+        for removal in removals
+        if removal.t <= t
+    )
+
+
+def _find_polling_provider(proxy: str, spec: ServiceSpec, failure: Failure) -> Provider | None:
+    """Return the settings of a Traefik that polls for a spec's tasks; None for any other caller."""
+    if (poller := failure.run.simulation.inferred.find_poller(proxy)) is None:
+        return None
+    polling = poller.configure(poller.service.spec)
+    backend = polling.classify(spec)
+    is_polled = isinstance(backend, Discovered) and not backend.uses_virtual_ip
+    return polling.provider if is_polled else None
