@@ -157,6 +157,8 @@ def _shrink_swarm_run(opened: Bundle, scenario: Scenario, on_text: OnText) -> Co
         on_text(format_scenario(scenario), 0)
     outcome = run_scenario(scenario)
     if outcome.failure is None:
+        if lost := outcome.unrecoverable:
+            raise InvalidUsage(f"nothing to shrink: no swarm survives these faults; {lost.message}")
         raise _make_no_failure_error(opened)
     _print_other_failures(outcome.failure, outcome.failures[1:])
     return shrink_scenario(scenario, outcome, on_text)

@@ -4,7 +4,8 @@
 
 Two runs fail in the same way if they share a failure of the same kind and name. Failures are ranked
 by severity: an exception that ended the run, a violated invariant, an exception in a check, and
-finally the expectation that failed first.
+finally the expectation that failed first. An expectation that failed after a majority of the
+managers' disks were lost doesn't count.
 
 Scenarios are run by `runner/runner.py`, and expectations are evaluated in `runner/expectations/`.
 """
@@ -18,7 +19,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from simswarm.hunt.planting import plant_scenario_bug
-from simswarm.hunt.raft.run import PASSED, UNKNOWN, VIOLATED, Outcome
+from simswarm.hunt.raft.run import NOT_RECOVERABLE, PASSED, UNKNOWN, VIOLATED, Outcome
 from simswarm.hunt.swarm.states import find_reached_states
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.runner.options import RunOptions
@@ -68,6 +69,12 @@ class RunOutcome:
         return self.failures[0] if self.failures else None
 
     @property
+    def unrecoverable(self) -> Failure | None:
+        """The first failure that `failures` omits, because lost disks had left no quorum."""
+        missed = () if self.run is None else _list_missed(self.run, unrecoverable=True)
+        return next(iter(missed), None)
+
+    @property
     def firing_times(self) -> dict[str, int]:
         """The time at which each event with an id first fired, in nanoseconds."""
         marks = {} if self.run is None else self.run.result.get("marks", {})
@@ -98,7 +105,9 @@ class RunOutcome:
             unmet = frozenset(_find_unmet_premises(self.run))
             is_undecided = any(result.verdict == "undecided" for result in self.run.expectations)
             has_stopped = any(invariant.stopped for invariant in self.run.invariants)
-            if unmet or has_stopped or is_undecided:
+            if self.unrecoverable and not (unmet or has_stopped):
+                outcome = replace(outcome, verdict=NOT_RECOVERABLE)
+            elif unmet or has_stopped or is_undecided:
                 outcome = replace(outcome, verdict=UNKNOWN, unmet_premises=unmet)
         return replace(outcome, counters=counters)
 
@@ -163,23 +172,21 @@ def _collect_failures(run: Run) -> tuple[Failure, ...]:
         for invariant in run.invariants
         if invariant.violations
     ]
-    missed = [
-        Failure(
-            "expectation",
-            expectation.name,
-            expectation.message,
-            expectation.at_ns,
-            expectation.cause,
-        )
-        for expectation in run.expectations
-        if expectation.verdict == "fail"
-    ]
     raised = [
         Failure("bug", f"simswarm can check that {invariant.name}", invariant.stopped)
         for invariant in run.invariants
         if invariant.has_raised
     ]
-    return (*sorted(broken, key=_time_sort_key), *raised, *sorted(missed, key=_time_sort_key))
+    return (*sorted(broken, key=_time_sort_key), *raised, *_list_missed(run, unrecoverable=False))
+
+
+def _list_missed(run: Run, *, unrecoverable: bool) -> list[Failure]:
+    missed = (
+        Failure("expectation", result.name, result.message, result.at_ns, result.cause)
+        for result in run.expectations
+        if result.verdict == "fail" and result.unrecoverable == unrecoverable
+    )
+    return sorted(missed, key=_time_sort_key)
 
 
 def _time_sort_key(failure: Failure) -> tuple[bool, int]:

@@ -88,7 +88,7 @@ def check_recovery(scenario: Scenario, end: Instant, required: Collection[str]) 
 def _list_failed_flows(recovery: Recovery) -> list[str]:
     """Return the names of the failed expectations about requests, which may yet pass later."""
     results = recovery.outcome.run.expectations if recovery.outcome.run else ()
-    failed = (result for result in results if result.verdict == "fail")
+    failed = (result for result in results if result.verdict == "fail" and not result.unrecoverable)
     return [result.name for result in failed if result.kind == "availability"]
 
 

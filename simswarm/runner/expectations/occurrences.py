@@ -81,7 +81,7 @@ class Occurrences:
         return replace(result, message=f"{result.message}; {count}{skipped}")
 
 
-def _rank_result(checker: ExpectationChecker) -> tuple[int, float]:
+def _rank_result(checker: ExpectationChecker) -> tuple[int, bool, float]:
     """Return a sort key that puts the worst verdict first, and then the worst measured value."""
     result = checker.outcome()
     if result.margin is not None:
@@ -90,7 +90,8 @@ def _rank_result(checker: ExpectationChecker) -> tuple[int, float]:
         margin = -result.measured
     else:  # Either the awaited state was never reached, or there was nothing to wait for.
         margin = inf if result.verdict == "pass" else -inf
-    return list(_VERDICT_WORDS).index(result.verdict), margin
+    # A hunt ignores an unrecoverable failure, which therefore must not hide another one.
+    return list(_VERDICT_WORDS).index(result.verdict), result.unrecoverable, margin
 
 
 def find_starting_event(check: Check) -> str | None:

@@ -11,6 +11,7 @@ from simswarm.runner.verdict.hints.externals import advise_on_external_resources
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.left_data import advise_on_left_data
 from simswarm.runner.verdict.hints.lossy_updates import advise_on_lossy_updates
+from simswarm.runner.verdict.hints.lost_quorum import advise_on_lost_quorum
 from simswarm.runner.verdict.hints.missing_rollbacks import advise_on_missing_rollbacks
 from simswarm.runner.verdict.hints.restart_limits import advise_on_restart_limits
 from simswarm.runner.verdict.hints.single_replicas import advise_on_single_replicas
@@ -23,6 +24,7 @@ from simswarm.runner.verdict.remark import Remark
 SUBJECTS = (
     ("missing-external", advise_on_external_resources),
     ("never-served", advise_on_broken_flows),
+    ("lost-quorum", advise_on_lost_quorum),
     ("pin-data", advise_on_left_data),
     ("two-writers", advise_on_two_writers),
     ("single-replica", advise_on_single_replicas),
