@@ -97,7 +97,7 @@ site: docs
 
 # Branch coverage (setup.cfg sets the minimum) and mutation testing of Raft, with its own tests only.
 # Neither counts the random runs and planted bugs: each branch needs a test of its own rule.
-RANDOM_RAFT_TESTS := $(patsubst %,tests/swarm/raft/test_raft_%.py,mutants extension_mutants leases search search_exemptions)
+RANDOM_RAFT_TESTS := $(patsubst %,tests/swarm/raft/test_raft_%.py,mutants leases search search_exemptions)
 coverage: $(VENV)/.test
 	$(BIN)/coverage run -m pytest tests/swarm/raft -m "not slow" -p no:cacheprovider $(RANDOM_RAFT_TESTS:%=--ignore=%)
 	$(BIN)/coverage report

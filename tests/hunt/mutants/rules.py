@@ -1,7 +1,8 @@
 """Predicates that are true for the correct code and false with a planted bug.
 
-A mutant without any effect would pass every hunt unnoticed. So each mutant has a predicate here
-that distinguishes it from the correct code.
+A mutant without any effect would pass every hunt unnoticed. So each mutant that Raft's fuzzer
+doesn't find (`tests/swarm/raft/planted_bugs.py`) has a predicate that distinguishes it from the
+correct code.
 """
 
 from __future__ import annotations

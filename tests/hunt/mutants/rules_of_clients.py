@@ -13,15 +13,15 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Now
 from simswarm.swarm.model.config import Member, NodeConfig, RaftSettings
 from simswarm.swarm.model.specs import NodeRole
-from simswarm.swarm.raft import Membership, Role, reads
-from simswarm.swarm.raft.messages import ReadProbeReply, RequestVoteReply
+from simswarm.swarm.raft import Role, reads
+from simswarm.swarm.raft.messages import ReadProbeReply
 from simswarm.swarm.raft.ready import NO_LEASE
 from simswarm.swarm.raft.sessions import SessionTable, Verdict
 from tests.hunt.mutants.rules import rule
-from tests.swarm.raft.harness import Group, deliver, drain, member, settle
+from tests.swarm.raft.harness import Group, member
 
 
-def leading(size=3, **settings):
+def create_group_with_leader(size=3, **settings):
     group = Group.of(size, **settings)
     # who may have promised a lease doesn't stand before that is over
     group.tick_all(10)
@@ -29,56 +29,9 @@ def leading(size=3, **settings):
     return group
 
 
-def new_leader():
-    """One that doesn't know yet what its predecessors committed."""
-    node = member(1, (1, 2, 3), terms=(1, 1))
-    node.campaign()
-    drain(node)
-    deliver(node, RequestVoteReply(node.raft.term, 2, 1, True))
-    return node
-
-
-def answered(node):
-    return [state.request for batch in settle(node) for state in batch.read_states]
-
-
-@rule("L01")
-def a_new_leader_does_not_know_yet():
-    node = new_leader()
-    node.read_index(1)
-    drain(node)
-    node.step(ReadProbeReply(node.raft.term, 2, 1, 1))
-    return answered(node) == []
-
-
-@rule("L02")
-def a_leader_asks_who_follows():
-    group = leading()
-    group.isolate(1)
-    group[1].read_index(1)
-    return answered(group[1]) == []
-
-
-@rule("L03")
-def an_earlier_round_confirms_no_later_read():
-    node = leading()[1]
-    for request in (1, 2):
-        node.read_index(request)
-        drain(node)
-    node.step(ReadProbeReply(node.raft.term, 2, 1, 1))
-    return answered(node) == [1]
-
-
-@rule("L04")
-def a_read_waits_for_its_index():
-    raft = leading()[1].raft
-    raft.reads.confirmed = [(99, 1)]
-    return reads.take_finished_reads(raft) == ()
-
-
 @rule("L05")
-def time_that_was_slept_through_counts():
-    group = leading(lease_reads=True)
+def is_lease_expired_after_missed_ticks():
+    group = create_group_with_leader(lease_reads=True)
     group.tick_all(2)
     assert group[1].has_lease
     group[1].report_missed_ticks(50)
@@ -86,8 +39,8 @@ def time_that_was_slept_through_counts():
 
 
 @rule("L06")
-def a_lease_counts_from_its_question():
-    group = leading(lease_reads=True)
+def is_lease_counted_from_probe():
+    group = create_group_with_leader(lease_reads=True)
     group.isolate(1)
     group.tick(1)
     raft = group[1].raft
@@ -98,8 +51,8 @@ def a_lease_counts_from_its_question():
 
 
 @rule("L07")
-def a_leader_that_transfers_has_no_lease():
-    group = leading(lease_reads=True)
+def is_lease_revoked_by_transfer():
+    group = create_group_with_leader(lease_reads=True)
     group.tick_all(2)
     assert group[1].has_lease
     group[1].raft.sent_timeout_now = True
@@ -107,44 +60,17 @@ def a_leader_that_transfers_has_no_lease():
 
 
 @rule("L08")
-def a_transfer_ends():
-    group = leading()
+def is_stalled_transfer_aborted():
+    group = create_group_with_leader()
     group.isolate(3)
     group[1].transfer_leadership(3)
     group.tick(1, 15)
     return group[1].raft.transferee == 0
 
 
-@rule("L09")
-def a_leader_that_transfers_refuses_proposals():
-    group = leading()
-    group.isolate(3)
-    group[1].transfer_leadership(3)
-    return group[1].propose(b"x") is None
-
-
-@rule("L13")
-def an_early_read_waits():
-    node = new_leader()
-    node.read_index(1)
-    return len(node.raft.reads.waiting) == 1
-
-
-@rule("L15")
-def learners_confirm_no_read():
-    node = leading(dynamic=True)[1]
-    raft = node.raft
-    raft.adopt(Membership((1, 2, 3), (), (4,)))
-    raft.track_members()
-    node.read_index(1)
-    drain(node)
-    node.step(ReadProbeReply(raft.term, 4, 1, raft.reads.number))
-    return answered(node) == []
-
-
 @rule("L16")
-def new_members_void_the_lease():
-    group = leading(lease_reads=True, dynamic=True)
+def is_lease_revoked_by_membership_change():
+    group = create_group_with_leader(lease_reads=True, dynamic=True)
     group.tick_all(2)
     raft = group[1].raft
     assert raft.reads.lease_from > NO_LEASE
@@ -152,27 +78,12 @@ def new_members_void_the_lease():
     return raft.reads.lease_from == NO_LEASE
 
 
-@rule("L17")
-def a_lease_ends():
-    group = leading(lease_reads=True)
-    group.tick_all(2)
-    group[1].raft.reads.lease_from -= 100
-    return not group[1].has_lease
-
-
 @rule("L18")
-def a_member_keeps_to_a_granted_lease():
+def is_lease_respected_after_restart():
     return member(lease_reads=True).raft.in_lease
 
 
-@rule("L19")
-def a_follower_asks_its_leader():
-    group = leading()
-    group[2].read_index(1)
-    return answered(group[2]) == []
-
-
-def leading_alone():
+def boot_single_leader():
     me = (Member(1, "m1", "m1"),)
     config = NodeConfig("m1", "m1", NodeRole.MANAGER, (), me, raft=RaftSettings())
     node, _ = MemberBooter(Plan(members=1)).boot(config, {}, Entropy(1), Now(0, 0))
@@ -183,28 +94,28 @@ def leading_alone():
 
 
 @rule("L10")
-def a_client_is_told_when_it_is_done():
+def is_response_delayed_until_commit():
     frame = b"\x01\x00" + msgpack.encode(Command(1, 1, "write", "k", "x"))
-    effects = leading_alone().step(Call(7, "", frame), Now(0, 0))
+    effects = boot_single_leader().step(Call(7, "", frame), Now(0, 0))
     return not any(isinstance(effect, Reply) for effect in effects)
 
 
 @rule("L11")
-def sessions_are_in_the_snapshot():
+def has_snapshot_all_sessions():
     table = SessionTable(100, 10)
     table.open(1, 0)
     return len(table.snapshot().sessions) == 1
 
 
 @rule("L12")
-def sessions_end_by_stamps():
+def is_session_expired_by_log_timestamp():
     table = SessionTable(100, 10)
     table.open(1, 0)
     return table.check(1, 1, 1000)[0] is Verdict.EXPIRED
 
 
 @rule("L14")
-def a_repeated_command_counts_once():
+def is_repeated_command_applied_once():
     registers = KVStateMachine()
     data = msgpack.encode(Command(1, 1, "append", "k", "x"))
     registers.apply(1, data)

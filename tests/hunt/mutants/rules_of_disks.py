@@ -32,7 +32,7 @@ def entry(term, index):
     return Entry(term, index, b"%d.%d" % (term, index))
 
 
-def written(*batches, limit=1 << 20):
+def write_batches(*batches, limit=1 << 20):
     """The files after these batches, all of them durable: (entries, hard state) each."""
     out, disk = Outbox(codec.encode, Now(0, 0)), ManualDisk()
     wal = WriteAheadLog(out, limit=limit)
@@ -44,7 +44,7 @@ def written(*batches, limit=1 << 20):
     return disk.files
 
 
-def prefixes(files: dict[str, list[bytes]]) -> Iterator[dict[str, bytes]]:
+def generate_crash_images(files: dict[str, list[bytes]]) -> Iterator[dict[str, bytes]]:
     """Yield every state in which a crash may leave a log that is one file; its header was written
     with the first batch."""
     records = files[FIRST]
@@ -57,17 +57,17 @@ def image(files):
 
 
 @rule("D05")
-def what_is_known_to_be_committed_is_there():
-    files = written(([entry(1, 1)], HardState(1, 1, 0)), ([entry(1, 2)], HardState(1, 1, 2)))
-    for disk in prefixes(files):
+def has_every_wal_prefix_its_committed_entries():
+    files = write_batches(([entry(1, 1)], HardState(1, 1, 0)), ([entry(1, 2)], HardState(1, 1, 2)))
+    for disk in generate_crash_images(files):
         found = read(disk)
         Log(found.entries, found.hard_state.commit)
     return True
 
 
 @rule("D08")
-def damage_in_the_middle_is_refused():
-    files = written(*(([entry(1, n)], None) for n in range(1, 4)))
+def is_corrupt_middle_record_refused():
+    files = write_batches(*(([entry(1, n)], None) for n in range(1, 4)))
     damaged = bytearray(image(files)[FIRST])
     damaged[1 + len(frame(files[FIRST][0])) + 12] ^= 1
     try:
@@ -78,8 +78,8 @@ def damage_in_the_middle_is_refused():
 
 
 @rule("D09")
-def a_torn_tail_is_cut_off():
-    files = written(([entry(1, 1)], None))
+def is_torn_tail_truncated():
+    files = write_batches(([entry(1, 1)], None))
     found = read({FIRST: image(files)[FIRST] + frame(b"half a record")[:-4]})
     return found.torn_bytes > 0 and len(found.entries) == 1
 
@@ -100,14 +100,14 @@ class _World:
 
 
 @rule("D11")
-def a_member_without_its_disk_stays_away():
+def is_member_marked_lost_after_disk_loss():
     nemesis = Nemesis(_World(), Plan())  # type: ignore[arg-type]
     nemesis._crash_member("m1", Crash(0, "m1", "disk", 10), "disk", "crash")
     return "m1" in nemesis.lost
 
 
 @rule("M10")
-def a_removed_member_stays_away():
+def is_removed_member_never_restarted():
     later: list[object] = []
     world = _World()
     nemesis = Nemesis(world, Plan())  # type: ignore[arg-type]
@@ -118,7 +118,7 @@ def a_removed_member_stays_away():
 
 
 @rule("N10")
-def a_crash_leaves_the_old_snapshot_or_the_new_one():
+def is_snapshot_write_atomic():
     out, disk = Outbox(codec.encode, Now(0, 0)), ManualDisk()
     snapshots = Snapshotter({}, NoEncryption(), out, TimerKey("manager", 1, "t"), 0, 0)
     snapshots._write_snapshot(Snapshot(5, 1, Membership((1,)), b"state"), _SnapshotOrigin.LEADER)
@@ -130,14 +130,14 @@ def a_crash_leaves_the_old_snapshot_or_the_new_one():
 
 
 @rule("D12")
-def a_new_files_name_is_durable_with_it():
+def is_new_file_name_durable():
     file = File("x", SpillFile())
     file.apply(Write("x", WriteMode.REPLACE, (b"a",), 1))
     return not hasattr(file, "before")
 
 
 @rule("D17")
-def a_message_waits_for_the_newest_write():
+def is_barrier_at_newest_write():
     out = Outbox(codec.encode, Now(0, 0))
     wal = WriteAheadLog(out)
     wal.append([entry(1, 1)], None)
@@ -146,25 +146,25 @@ def a_message_waits_for_the_newest_write():
 
 
 @rule("D18")
-def a_new_segment_repeats_the_state():
-    files = written(([entry(3, 1)], HardState(3, 2, 0)), ([entry(3, 2)], None), limit=1)
+def has_new_segment_the_hard_state():
+    files = write_batches(([entry(3, 1)], HardState(3, 2, 0)), ([entry(3, 2)], None), limit=1)
     del files[FIRST]
     return read(image(files), covered=1).hard_state == HardState(3, 2, 0)
 
 
 @rule("D19")
-def the_last_state_counts():
-    files = written(((), HardState(1, 1, 0)), ((), HardState(2, 3, 0)))
+def is_last_hard_state_recovered():
+    files = write_batches(((), HardState(1, 1, 0)), ((), HardState(2, 3, 0)))
     return read(image(files)).hard_state == HardState(2, 3, 0)
 
 
 @rule("D20")
-def what_was_replaced_is_gone():
-    files = written(([entry(1, 1), entry(1, 2)], None), ([entry(2, 2)], None))
+def is_replaced_entry_dropped_on_recovery():
+    files = write_batches(([entry(1, 1), entry(1, 2)], None), ([entry(2, 2)], None))
     return [found.term for found in read(image(files)).entries] == [1, 2]
 
 
-def halted_by_a_failing_disk(node):
+def is_halted_by_write_error(node):
     reasons = []
     stub = SimpleNamespace(raw=node, halt=reasons.append)
     Consensus.on_write_error(stub, "fsync failed")  # type: ignore[arg-type]
@@ -172,12 +172,12 @@ def halted_by_a_failing_disk(node):
 
 
 @rule("D13")
-def a_failed_write_stops_a_member():
-    return halted_by_a_failing_disk(member())
+def is_follower_halted_by_write_error():
+    return is_halted_by_write_error(member())
 
 
 @rule("R16")
-def a_failed_write_stops_a_leader():
+def is_leader_halted_by_write_error():
     group = Group.of(3)
     group.elect(1)
-    return halted_by_a_failing_disk(group[1])
+    return is_halted_by_write_error(group[1])

@@ -15,11 +15,15 @@ from tests.hunt.mutants import (  # noqa: F401 - they fill the table
 )
 from tests.hunt.mutants.rules import RULES, is_broken_by
 from tests.hunt.raft_mutants import RAFT_MUTANTS
+from tests.swarm.raft.planted_bugs import CATALOG_BUGS
 
-ALWAYS_WRONG = [id for id in RAFT_MUTANTS if not id.endswith(RARE)]
+
+def test_each_mutant_is_either_found_by_the_fuzzer_or_has_a_predicate():
+    shown = [*RULES, *(bug.mutant for bug in CATALOG_BUGS)]
+    assert sorted(shown) == [id for id in RAFT_MUTANTS if not id.endswith(RARE)]
 
 
-@pytest.mark.parametrize("id", ALWAYS_WRONG)
+@pytest.mark.parametrize("id", sorted(RULES))
 def test_a_planted_bug_breaks_its_rule_while_it_is_planted(id):
     assert RULES[id](), "the right code keeps the rule"
     assert is_broken_by(id)
@@ -28,17 +32,17 @@ def test_a_planted_bug_breaks_its_rule_while_it_is_planted(id):
 
 def test_n13_sends_a_snapshot_with_an_index_that_is_one_too_high():
     with planted("N13"):
-        group, sent = rules_of_groups.behind_a_snapshot(more=1)
+        group, sent = rules_of_groups.catch_up_by_snapshot(more=1)
         assert sent[0].snapshot.index == group[1].raft.snapshot.index + 1
 
 
 def test_a_planted_bug_is_always_removed_afterwards():
     with pytest.raises(ZeroDivisionError):
         fail_with_a_bug_planted()
-    assert RULES["E24"]()
+    assert RULES["E21"]()
 
 
 def fail_with_a_bug_planted():
-    with planted("E24"):
-        assert not RULES["E24"]()
+    with planted("E21"):
+        assert not RULES["E21"]()
         raise ZeroDivisionError
