@@ -279,14 +279,17 @@ def test_two_writers_during_an_update_are_not_blamed_on_the_node():
 
 @pytest.mark.parametrize(
     ("deploy", "within", "explanation"),
-    [({}, "15s", "endanger the data of api"), (PINNED, "40s", "may lack its data on a further")],
+    [
+        ({}, "15s", "the data of api. No other setting helps; only a longer deadline"),
+        (PINNED, "40s", "may lack its data. No other setting helps; only keeping the node"),
+    ],
 )
 def test_no_deadline_is_met_at_the_expense_of_data(deploy, within, explanation):
     deadline = {"converged": {"after": "loss", "within": within}}
     scenario = build_scenario(POSTGRES | VOLUME | {"deploy": deploy}, deadline)
     hint = run_for_hints(scenario)["slow-phase"]
     assert explanation in hint
-    assert hint.endswith("No other setting helps; only a longer deadline would.")
+    assert "audit" not in hint
 
 
 @pytest.mark.parametrize(

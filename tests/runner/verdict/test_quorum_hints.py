@@ -49,6 +49,7 @@ def obey(hint):
         "reconnect": "heal: cut",
         "--force-new-cluster` on": "docker: --host NODE swarm init --force-new-cluster",
     }
+    hint = re.sub(r"at least 1 of (m\d) and m\d", r"\1", hint)
     orders = re.findall(rf"({'|'.join(actions)}) ((?:m\d(?:, | and )?)+)", hint)
     steps = dict.fromkeys(
         actions[verb].replace("NODE", node)
@@ -66,6 +67,7 @@ def obey(hint):
             ["{at: 10s, crash: m1}"],
             "To regain it, bring back m1. To survive the loss of one, run three managers.",
         ),
+        (3, ["{at: 10s, crash: [m1, m2]}"], "To regain it, bring back at least 1 of m1 and m2."),
         (3, [erase("m1"), "{at: 10s, crash: m2}"], "To regain it, bring back m2."),
         (
             3,

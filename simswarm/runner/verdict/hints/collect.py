@@ -21,29 +21,29 @@ from simswarm.runner.verdict.hints.two_writers import advise_on_two_writers
 from simswarm.runner.verdict.hints.wording import fits_in_hint, refer_to_audit
 from simswarm.runner.verdict.remark import Remark
 
-SUBJECTS = (
-    ("missing-external", advise_on_external_resources),
-    ("never-served", advise_on_broken_flows),
-    ("lost-quorum", advise_on_lost_quorum),
-    ("pin-data", advise_on_left_data),
-    ("two-writers", advise_on_two_writers),
-    ("single-replica", advise_on_single_replicas),
-    ("restart-limit", advise_on_restart_limits),
-    ("no-rollback", advise_on_missing_rollbacks),
-    ("lossy-update", advise_on_lossy_updates),
-    ("stale-proxy", advise_on_stale_proxies),
-    ("slow-phase", advise_on_slow_phases),
-)
-"""The code of each hint, and the function that yields its statements, in the order of a report."""
+SUBJECTS = {
+    "missing-external": [advise_on_external_resources],
+    "never-served": [advise_on_broken_flows],
+    "lost-quorum": [advise_on_lost_quorum],
+    "pin-data": [advise_on_left_data],
+    "two-writers": [advise_on_two_writers],
+    "single-replica": [advise_on_single_replicas],
+    "restart-limit": [advise_on_restart_limits],
+    "no-rollback": [advise_on_missing_rollbacks],
+    "lost-requests": [advise_on_lossy_updates, advise_on_stale_proxies],
+    "slow-phase": [advise_on_slow_phases],
+}
+"""The functions that yield the statements of each hint, by its code, in the order of a report."""
 
 
 def find_hints(run: RunFacts, results: Sequence[ExpectationResult]) -> Iterator[Remark]:
     """Yield the hints for a run that has ended without a pass."""
     failure = Failure(run, results)
     referral = refer_to_audit(run.scenario)
-    for code, advise in SUBJECTS:
+    for code, advisers in SUBJECTS.items():
+        statements = [statement for advise in advisers for statement in advise(failure)]
         # A command is easiest to copy from the end of a hint.
-        statements = sorted(advise(failure), key=lambda statement: statement == referral)
+        statements.sort(key=lambda statement: statement == referral)
         for message in _join_statements(statements):
             yield Remark(code, "hint", message)
 

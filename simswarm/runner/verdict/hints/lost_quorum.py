@@ -11,6 +11,7 @@ from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.model import expect
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.refusals import InactiveReason
+from simswarm.swarm.raft.quorum import majority
 
 
 def advise_on_lost_quorum(failure: Failure) -> Iterator[str]:
@@ -72,9 +73,11 @@ def _rank_survivor(name: str, view: ClusterView) -> tuple[bool, int, bool]:
 def _list_steps(names: Sequence[str], view: ClusterView) -> list[str]:
     """Return the actions after which these managers run and reach each other."""
     truth = view.truth
+    down = [name for name in names if not truth.is_up(name)]
+    needed = majority(len(view.members)) - (len(names) - len(down))
     steps = {
         "free disk space on": [name for name in names if name in truth.full_disks],
-        "bring back": [name for name in names if not truth.is_up(name)],
+        f"bring back at least {needed} of" if 0 < needed < len(down) else "bring back": down,
         "unlock": [name for name in names if _needs_unlock_key(name, view)],
         "reconnect": view.find_disconnected(names),
     }

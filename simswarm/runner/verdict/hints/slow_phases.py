@@ -18,7 +18,7 @@ from simswarm.runner.state.waits import Wait
 from simswarm.runner.verdict.assumptions import find_image_entries, format_image_key
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import list_briefly
+from simswarm.runner.verdict.hints.wording import format_way_out, list_briefly
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.agent.container import get_stop_grace_period
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
@@ -34,7 +34,7 @@ from simswarm.worlds.sim.machine.images import LISTEN, find_matching_image_name
 
 MIN_HEARTBEAT = 2 * SECOND
 """The shortest period that a hint orders. With 1 s, most failovers take a healthy node down."""
-_NO_SETTING = "No other setting helps; only a longer deadline would."
+_LONGER_DEADLINE = "a longer deadline"
 
 
 class _Remedy(NamedTuple):
@@ -43,8 +43,15 @@ class _Remedy(NamedTuple):
     action: str
     ending: str | None = None
     """None if the action is a whole sentence that names no service."""
-    is_safe: bool = True
-    """False if the words only explain, because the change would endanger data or nodes."""
+    way_out: str = ""
+    """What would help instead, if the words only explain because the change is unsafe."""
+
+
+class _Advice(NamedTuple):
+    """The sentences about one phase."""
+
+    statements: tuple[str, ...]
+    is_safe: bool
 
 
 def _is_explained_by_quirk(result: ExpectationResult) -> bool:
@@ -80,19 +87,19 @@ def advise_on_slow_phases(failure: Failure) -> Iterator[str]:
         if not options:
             continue
         # A safe remedy for a shorter phase is worth more than an explanation of the longest.
-        phase, seconds, advice = min(options, key=lambda option: _NO_SETTING in option[2])
+        phase, seconds, advice = max(options, key=lambda option: option[2].is_safe)
         if advice not in given:
             given.add(advice)
             yield f"'{result.name}' spent {seconds:.1f} s on {phase.label}."
-            yield from advice
+            yield from advice.statements
 
 
 def _select_last_phase(periods: Sequence[Period]) -> list[Period]:
     return list(takewhile(lambda period: period.phase is periods[-1].phase, reversed(periods)))
 
 
-def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tuple[str, ...]:
-    """Return the remedies for the periods of one phase, or none if they can't save `excess`."""
+def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> _Advice | None:
+    """Return the remedies for the periods of one phase, or None if they can't save `excess`."""
     savings = Counter[_Remedy]()
     services: defaultdict[_Remedy, set[str]] = defaultdict(set)
     avoidable = 0
@@ -106,7 +113,7 @@ def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tu
             assert wait.service is not None
             services[remedy].add(wait.service.spec.name)
     if not savings or avoidable < excess:
-        return ()
+        return None
     # Services that wait side by side must all become faster.
     largest = max(savings.values())
     chosen = [remedy for remedy, saving in savings.most_common() if saving >= 0.9 * largest]
@@ -116,9 +123,8 @@ def _advise(periods: Sequence[Period], excess: Duration, failure: Failure) -> tu
         else f"{remedy.action} {list_briefly(sorted(services[remedy]))}{remedy.ending}"
         for remedy in chosen
     ]
-    if not all(remedy.is_safe for remedy in chosen):
-        statements.append(_NO_SETTING)
-    return tuple(statements)
+    ways_out = [format_way_out(remedy.way_out) for remedy in chosen if remedy.way_out]
+    return _Advice((*statements, *ways_out), is_safe=not ways_out)
 
 
 def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
@@ -136,8 +142,9 @@ def _find_remedy(wait: Wait, failure: Failure) -> _Remedy | None:
             return _shorten_detection(cluster.spec.dispatcher_heartbeat, failure)
         case Phase.PLACEMENT if task.status.error:
             if latest.name in failure.services_with_data:
-                reason = f", which may lack its data on a further node: {task.status.error}."
-                return _Remedy("No node could run", reason, is_safe=False)
+                reason = f": {task.status.error}. Another node may lack its data."
+                way_out = "keeping the node with its data available, or replicating the data,"
+                return _Remedy("No node could run", reason, way_out)
             action = "Add a suitable node, or relax the placement or the reservations of"
             return _Remedy(action, f": {task.status.error}.")
         case _ if any(len(exits) > 1 for exits in latest.exits.values()):
@@ -170,9 +177,13 @@ def _shorten_detection(heartbeat: Duration, failure: Failure) -> _Remedy:
     if failure.services_with_data:
         names = list_briefly(failure.services_with_data)
         risk = f"even short outages then endanger the data of {names}"
-        return _Remedy(f"A shorter {setting} would be faster, but {risk}.", is_safe=False)
+        return _Remedy(
+            f"A shorter {setting} would be faster, but {risk}.", way_out=_LONGER_DEADLINE
+        )
     if heartbeat <= MIN_HEARTBEAT:
-        return _Remedy(f"A shorter {setting} would take healthy nodes down.", is_safe=False)
+        return _Remedy(
+            f"A shorter {setting} would take healthy nodes down.", way_out=_LONGER_DEADLINE
+        )
     cost = "short outages move tasks"
     if len(failure.run.simulation.view.members) > 1:
         cost += ", and a failover can take healthy nodes down"

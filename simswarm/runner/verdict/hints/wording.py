@@ -59,6 +59,11 @@ def describe_way_out(obstacle: Risk) -> str:
             change = "a program that works without `dnsrr`"
         case Risk.OLD_LABELS:
             change = "a move to the labels of Traefik 2 or 3"
+    return format_way_out(change)
+
+
+def format_way_out(change: str) -> str:
+    """Return the sentence for a failure that only a change outside the stack file can remove."""
     return f"No other setting helps; only {change} would."
 
 
