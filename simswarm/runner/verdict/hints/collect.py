@@ -30,7 +30,7 @@ SUBJECTS = {
     "single-replica": [advise_on_single_replicas],
     "restart-limit": [advise_on_restart_limits],
     "no-rollback": [advise_on_missing_rollbacks],
-    "lost-requests": [advise_on_lossy_updates, advise_on_stale_proxies],
+    "lost-requests": [advise_on_stale_proxies, advise_on_lossy_updates],
     "slow-phase": [advise_on_slow_phases],
 }
 """The functions that yield the statements of each hint, by its code, in the order of a report."""

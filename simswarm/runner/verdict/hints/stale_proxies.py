@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -15,9 +14,6 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
-MIN_SHARE = 0.25
-"""The share of the failed requests from which a stale list is worth a hint."""
-
 
 class _Removal(NamedTuple):
     """The time at which a task was told to stop, or was lost with its node."""
@@ -28,16 +24,16 @@ class _Removal(NamedTuple):
 
 
 def advise_on_stale_proxies(failure: Failure) -> Iterator[str]:
-    """Yield the remedy for each service that has lost many requests to a proxy's stale list."""
+    """Yield the remedy for each service that has lost requests to a proxy's stale list."""
     removals = _list_removals(failure)
-    stale = Counter(
+    stale = dict.fromkeys(
         (cause.caller, cause.callee)
         for t, cause in failure.losses
         if _went_to_removed_task(cause, t, removals)
     )
-    for (proxy, name), count in stale.items():
+    for proxy, name in stale:
         service = failure.committed.services_by_name.get(name)
-        if service is None or count < MIN_SHARE * len(failure.losses):
+        if service is None:
             continue
         safety = failure.assess(service)
         if (provider := _find_polling_provider(proxy, safety.spec, failure)) is None:
