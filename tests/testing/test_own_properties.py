@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.hunt.planfile import Finding
+from simswarm.hunt.raft import kv_state_machine
 from simswarm.hunt.raft.plan import Burst, Campaign, Crash, Pause, Plan
 from simswarm.raft import Raft, quorum
 from simswarm.swarm.base.errors import InvalidSpec
@@ -107,7 +108,7 @@ def test_a_saved_scenario_accepts_an_invariant(example):
     [
         ({"invariant": few_uncommitted_entries}, "need an example of raft_runs"),
         ({"checks": "clients"}, "need an example of raft_runs"),
-        ({"checks": "client"}, "expected 'all' or 'clients'"),
+        ({"checks": "client"}, "expected 'all', 'clients' or 'safety'"),
         ({"invariant": [few_uncommitted_entries]}, "expected a function"),
     ],
 )
@@ -189,6 +190,51 @@ def test_client_checks_accept_flexible_quorums_that_intersect(monkeypatch):
     example = RaftExample(Finding(Plan(members=4, network="slow", fault_phase=1000)))
     assert simulate(example, check=False).verdict == "fail"
     assert simulate(example, checks="clients").verdict == "pass"
+
+
+def patch_quorums(monkeypatch, *, commit: int, elect: int):
+    def vote_result(granted, refused, voters):
+        if granted >= elect:
+            return quorum.VoteResult.WON
+        return quorum.VoteResult.LOST if voters - refused < elect else quorum.VoteResult.PENDING
+
+    monkeypatch.setattr(quorum, "committed_index", commit_on(commit))
+    monkeypatch.setattr(quorum, "vote_result", vote_result)
+
+
+@pytest.mark.slow
+def test_a_safe_variation_without_progress_is_not_recoverable_and_does_not_pass(monkeypatch):
+    patch_quorums(monkeypatch, commit=2, elect=6)  # No election can be won.
+    example = RaftExample(Finding(Plan(members=5, fault_phase=100)))
+    run = simulate(example, checks="safety")
+    assert (run.verdict, run.outcome.verdict) == ("undecided", "not recoverable")
+    assert "progress" not in run.outcome.checked
+    assert 'use checks="safety"' in simulate(example, checks="clients", check=False).outcome.message
+
+
+@pytest.mark.slow
+def test_a_storm_of_messages_ends_a_black_box_run_early():
+    example = RaftExample(Finding(Plan(members=3, max_steps=200)))
+    assert simulate(example, checks="safety").outcome.verdict == "not recoverable"
+    assert "step limit" in simulate(example, checks="clients", check=False).outcome.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("checks", ["all", "safety"])
+def test_no_message_shows_the_padding_of_a_value(monkeypatch, checks):
+    execute = kv_state_machine.execute
+    # The first value of each register is never replaced.
+    monkeypatch.setattr(
+        kv_state_machine,
+        "execute",
+        lambda values, command: execute(dict(values) if command.key in values else values, command),
+    )
+    example = RaftExample(Finding(Plan(members=3, value_bytes=1000, fault_phase=500)))
+    run = simulate(example, checks=checks, check=False)
+    assert run.verdict == "fail"
+    assert "…'" in run.outcome.message
+    lines = [run.outcome.message, *run.describe_last_state(is_brief=False), run.view().html]
+    assert not any("." * 10 in line for line in lines)
 
 
 @pytest.mark.slow

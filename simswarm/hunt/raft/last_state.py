@@ -12,6 +12,7 @@ from simswarm.hunt.raft.clients import Clients, Exchange
 from simswarm.hunt.raft.kv_state_machine import APPEND, WRITE, Done, Expired, Redirect
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import member_name
+from simswarm.report.padding import omit_padding
 from simswarm.report.sentences import truncate_to_one_line
 from simswarm.report.viewer.steps import DOWN, NodeState
 from simswarm.swarm.raft import Raft, Role
@@ -69,7 +70,8 @@ def _describe_exchange(exchange: Exchange) -> str:
         case Done(index=index) if exchange.command.op in (WRITE, APPEND):
             result = f"succeeded at index {index}"
         case Done(output=output, index=index):
-            result = f"succeeded at index {index} with {truncate_to_one_line(repr(output))}"
+            value = truncate_to_one_line(omit_padding(repr(output)))
+            result = f"succeeded at index {index} with {value}"
         case Redirect(leader=""):
             result = "was refused, no leader is known"
         case Redirect(leader=leader):

@@ -23,6 +23,8 @@ import msgspec
 from simswarm.hunt.raft.kv_state_machine import NO_EXPIRY, OPEN, KVSnapshot
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.violations import Checks
+from simswarm.hunt.raft.watchdog import CHECK_EVERY, StepAndEventLimit
 from simswarm.hunt.register_commands import Command, decode_command, execute
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.trace import TraceRecord
@@ -31,6 +33,7 @@ from simswarm.swarm.raft.membership import ChangeKind, ConfChange, Transition, d
 from simswarm.swarm.raft.messages import Membership
 from simswarm.swarm.raft.sessions import Session, SessionSnapshot
 from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.world import SimulatedWorld
 
 EntryEffect = tuple[str, str | None, object]
 """The effect of an entry: its register, the new value, and the output."""
@@ -181,9 +184,11 @@ def _apply_change(membership: Membership, change: ConfChange) -> Membership | No
 class MembershipTracker:
     """An observer that tracks the committed membership in black-box runs, without checking it."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, world: SimulatedWorld) -> None:
         initial_members = range(1, plan.members + 1)
         self.reference = ReferenceModel(initial_members, plan.session_life, snapshots=False)
+        self._world = world
+        self._work_limit = StepAndEventLimit(plan, world, Checks("no endless loop"))
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
@@ -193,6 +198,8 @@ class MembershipTracker:
         """Apply the member's newly applied entries to the reference model."""
         node = host.node
         reference = self.reference
+        if not self._world.steps % CHECK_EVERY:
+            self._work_limit.check(self._world.steps, reference.index)
         if isinstance(node, HuntNode):
             for applied in node.applied:
                 if applied.entry.index == len(reference.effects):

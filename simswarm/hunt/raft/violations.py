@@ -10,6 +10,7 @@ from typing import NoReturn
 
 from simswarm.check.history import Operation
 from simswarm.check.invariant import Invariant, Violation
+from simswarm.report.padding import omit_padding
 
 
 class InvariantViolated(Exception):
@@ -26,14 +27,16 @@ class InvariantViolated(Exception):
         values: Iterable[object] = (),
         assertion: AssertionError | None = None,
     ) -> None:
-        super().__init__(f"{invariant}: {message}")
         self.invariant = invariant
-        self.message = message
+        self.message = omit_padding(message)
+        super().__init__(f"{invariant}: {self.message}")
         self.wrong_response = wrong_response
         self.cause = cause
         self.entry = entry
         self.assertion = assertion
-        self.values = tuple(value for value in values if isinstance(value, str) and value)
+        self.values = tuple(
+            omit_padding(value) for value in values if isinstance(value, str) and value
+        )
 
 
 class Checks:

@@ -28,6 +28,13 @@ MAX_PENDING = 20_000
 """Maximum number of pending events in the simulation: messages, timers, writes."""
 
 
+class MessageStorm(InvariantViolated):
+    """Raised when the members keep each other busy without end."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("no endless loop", message)
+
+
 class StepAndEventLimit:
     """Limits the number of steps and of pending events in one run."""
 
@@ -40,25 +47,23 @@ class StepAndEventLimit:
         no entries may reject most of them each time it accepts one."""
 
     def check(self, steps: int, committed: int) -> None:
-        """Raise `InvariantViolated` if the run has too many steps or too many pending events.
+        """Raise `MessageStorm` if the run has too many steps or too many pending events.
 
         Args:
             steps: the number of steps of all members so far.
             committed: the number of committed entries.
 
         Raises:
-            InvariantViolated: a limit is exceeded.
+            MessageStorm: a limit is exceeded.
         """
         self._checks.count("no endless loop")
         if steps > self._limit + self._extra_steps * committed**2:
-            raise InvariantViolated(
-                "no endless loop", f"the run exceeded its step limit ({steps} steps)"
-            )
+            raise MessageStorm(f"the run exceeded its step limit ({steps} steps)")
         if (pending := self._world.env.waiting) > MAX_PENDING:
             message = (
                 f"{pending} events are pending after {steps} steps; the limit is {MAX_PENDING}"
             )
-            raise InvariantViolated("no endless loop", message)
+            raise MessageStorm(message)
 
 
 def watchdog(limit: float = LIMIT) -> AbstractContextManager[None]:
