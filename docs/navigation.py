@@ -46,6 +46,7 @@ SUBPAGES = {
         "Notebook 5: An autoscaler </notebooks/05-an-autoscaler>",
         "Notebook 6: A scheduler </notebooks/06-write-your-own-scheduler>",
         "Notebook 7: Convergence </notebooks/07-a-convergence-study>",
+        "Notebook 8: Testing consensus </notebooks/08-is-my-raft-safe>",
     ],
     "docs/how-to/live": ["validate"],
     "docs/tutorial": ["how-to/audit", "how-to/serve"],

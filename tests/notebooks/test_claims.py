@@ -211,3 +211,18 @@ def test_a_larger_swarm_converges_later_only_with_packet_loss():
     assert float(width) / 72 == pytest.approx(3.4)
     assert not any(lesson.attempt.values())
     assert all(lesson.solved.values())
+
+
+def test_a_search_refutes_only_unsafe_quorums_and_may_miss_some():
+    lesson = Notebook("08").run()
+    assert "fail" not in lesson.verdicts
+    assert {"pass", "undecided"} == set(lesson.verdicts)
+    assert len(lesson.counterexample.scenario.events) <= 4
+    assert lesson.counterexample.outcome.invariant == "linearizable"
+    leaders = {(e["term"], e["leader"]) for e in lesson.elections}
+    assert len({term for term, _ in leaders}) < len(leaders)
+    refuted = {pair for pair, examples in lesson.refuted_after.items() if examples}
+    assert not any(lesson.is_safe(*pair) for pair in refuted)
+    assert {(2, 2), (2, 3)} <= refuted
+    assert not any(lesson.attempt.values())
+    assert all(lesson.solved.values())

@@ -18,12 +18,14 @@ def test_every_notebook_asks_for_a_prediction_and_uses_only_public_names():
     for path in NOTEBOOKS:
         text = path.read_text()
         assert re.search("Question: .*## Predict.*## Exercises.*## Solutions", text, re.DOTALL)
-        assert not re.search(r"(from|import) simswarm\.", text), path.name
+        assert not re.search(r"(from|import) simswarm\.(?!(raft|testing) )", text), path.name
 
 
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
 def test_the_assertions_of_a_notebook_are_in_the_tests(path):
-    assert not re.search(r"^\s*assert\b", path.read_text(), re.MULTILINE)
+    # The assertion of a property test is what notebook 8 teaches.
+    text = re.sub(r"@given\(.*?\n\n", "", path.read_text(), flags=re.DOTALL)
+    assert not re.search(r"^\s*assert\b", text, re.MULTILINE)
     number = path.stem.partition("-")[0]
     assert f'Notebook("{number}")' in Path(__file__).with_name("test_claims.py").read_text()
 
